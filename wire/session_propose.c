@@ -25,8 +25,7 @@ static int check_propose(const struct session_propose *r, size_t tail)
     if (!page_size_valid(r->page_size)) {
         return ERR_CORRUPT;
     }
-    if (ckd_mul(&images, r->count, r->page_size) || images > PART_BYTES_MAX ||
-        r->number >= TXN_PARTS_MAX) {
+    if (ckd_mul(&images, r->count, r->page_size) || images > PART_BYTES_MAX) {
         return ERR_TOO_BIG;
     }
     if (tail != images + 4u * (uint64_t)r->count) {

@@ -134,8 +134,7 @@ static int ask_once(const char *path, const struct buf *request, char *saved)
                                                                : FILE_NO_NODE;
     }
     rv = peer_of(fd, &node) == 0 && rights_trust_names(fd, &node, path) &&
-                 guest_socket_send(fd, &bytes, 1, clock_us() + SILENCE_US,
-                                   &left) == 0
+                 guest_socket_send(fd, &bytes, 1, SILENCE_US, &left) == 0
              ? await_result(fd, path, saved)
              : FILE_NO_NODE;
     close(fd);

@@ -36,7 +36,6 @@
 #include "vfs/client/guest_create.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_report.h"
-#include "vfs/client/guest_wal.h"
 #include "vfs/shared/db_header.h"
 
 /* In page 1 (https://sqlite.org/fileformat2.html#the_database_header). */
@@ -167,16 +166,13 @@ static int commit_first(struct guest_db *db)
     if (rc != SQLITE_OK || bytes == 0) {
         return rc;
     }
-    guest_new_begin(&db->fresh);
+    guest_new_begin(&db->fresh, db->path);
     err = take_pages(db, bytes);
     rc = db->main->pMethods->xTruncate(db->main, 0);
-    if (err == ERR_FULL) {
-        guest_wal_too_large(db);
-        return SQLITE_IOERR;
-    }
     if (err != 0) {
-        guest_log(SQLITE_IOERR, "%s: its first transaction cannot be read: %s",
-                  db->path, err_str(err));
+        guest_log(SQLITE_IOERR,
+                  "%s: its first transaction cannot be copied: %s", db->path,
+                  err_str(err));
         return SQLITE_IOERR;
     }
     return rc == SQLITE_OK ? commit_pages(db) : rc;

@@ -30,7 +30,6 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/limits.h"
 
 /* Above this many bytes of images they are left in the WAL only. */
 #define BUFFERED_BYTES_MAX ((size_t)4 << 20)
@@ -39,11 +38,6 @@
 #define BYTES_KEPT ((size_t)128 << 10)
 #define CAPACITY_KEPT 1024
 #define CAPACITY_FIRST 16
-
-struct capture_frame {
-    uint32_t number; /* of the page */
-    bool unsummed;   /* salts and checksum were left out */
-};
 
 void capture_init(struct capture *c, const struct capture_hooks *hooks,
                   enum capture_order order)
@@ -65,7 +59,7 @@ static void shrink_memory(struct capture *c)
 
 void capture_close(struct capture *c)
 {
-    free(c->frames);
+    free(c->numbers);
     free(c->memory);
     memset(c, 0, sizeof *c);
 }
@@ -74,12 +68,13 @@ static void forget(struct capture *c)
 {
     shrink_memory(c);
     if (c->capacity > CAPACITY_KEPT) {
-        free(c->frames);
-        c->frames = NULL;
+        free(c->numbers);
+        c->numbers = NULL;
         c->capacity = 0;
     }
     c->first = 0;
     c->count = 0;
+    c->unsummed = 0;
     c->lean = false;
     c->half = 0;
 }
@@ -134,17 +129,17 @@ static bool locate(const struct capture *c, int64_t offset, uint32_t *frame,
 
 static int make_room(struct capture *c)
 {
-    uint32_t capacity = c->capacity > 0 ? c->capacity * 2 : CAPACITY_FIRST;
-    struct capture_frame *frames;
+    size_t capacity = c->capacity > 0 ? c->capacity * 2 : CAPACITY_FIRST;
+    uint32_t *numbers;
 
     if (c->count < c->capacity) {
         return 0;
     }
-    frames = realloc(c->frames, capacity * sizeof *frames);
-    if (frames == NULL) {
+    numbers = realloc(c->numbers, capacity * sizeof *numbers);
+    if (numbers == NULL) {
         return -ENOMEM;
     }
-    c->frames = frames;
+    c->numbers = numbers;
     c->capacity = capacity;
     return 0;
 }
@@ -197,6 +192,7 @@ static bool follows(struct capture *c, uint32_t frame)
 static void cut(struct capture *c, uint32_t frame)
 {
     c->count = frame - c->first;
+    c->unsummed = c->unsummed < frame ? c->unsummed : 0;
 }
 
 /* One part of `frame` has come: find the place where both are put together. */
@@ -223,45 +219,57 @@ static int begin_frame(struct capture *c, uint32_t frame)
     return 0;
 }
 
-static int by_page_then_frame(const void *a, const void *b)
+static int compare_keys(const void *a, const void *b)
 {
-    const struct proposal_page *x = a;
-    const struct proposal_page *y = b;
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
 
-    if (x->number != y->number) {
-        return x->number < y->number ? -1 : 1;
-    }
-    return x->frame < y->frame ? -1 : x->frame > y->frame;
+    return x < y ? -1 : x > y;
 }
 
-/* Every page once, its last frame; none beyond the new size. */
-static uint32_t collect(const struct capture *c, uint32_t db_pages,
-                        struct proposal_page *pages)
+/* Stores a key for the last frame of each page up to `db_pages`, in ascending
+ * order. A key has the page number in its upper half, and the frame in its
+ * lower half. Returns the number of keys. */
+static uint32_t sort_frames(const struct capture *c, uint32_t db_pages,
+                            uint64_t *keys)
 {
-    uint32_t n = 0;
-    uint32_t kept = 0;
-    const uint8_t *bytes;
+    uint32_t n = 0, kept = 0;
 
     for (uint32_t i = 0; i < c->count; i++) {
-        if (c->frames[i].number > db_pages) {
-            continue;
+        if (c->numbers[i] <= db_pages) {
+            keys[n++] = (uint64_t)c->numbers[i] << 32 | (c->first + i);
         }
-        bytes = capture_frame(c, c->first + i);
-        pages[n].number = c->frames[i].number;
-        pages[n].frame = c->first + i;
-        pages[n].image = bytes ? bytes + WAL_FRAME_HEADER_BYTES : NULL;
-        if (i + 1 == c->count) {
-            pages[n].image = c->place + WAL_FRAME_HEADER_BYTES;
-        }
-        n++;
     }
-    qsort(pages, n, sizeof *pages, by_page_then_frame);
+    qsort(keys, n, sizeof *keys, compare_keys);
     for (uint32_t i = 0; i < n; i++) {
-        if (i + 1 == n || pages[i].number != pages[i + 1].number) {
-            pages[kept++] = pages[i];
+        if (i + 1 == n || keys[i] >> 32 != keys[i + 1] >> 32) {
+            keys[kept++] = keys[i];
         }
     }
     return kept;
+}
+
+/* Fills `memory` with the struct proposal_page of each page. The keys use its
+ * first half, and are expanded from the end. The second half is thus untouched
+ * while qsort has its copy, and a frame never costs more than 20 bytes. */
+static uint32_t collect(const struct capture *c, uint32_t db_pages,
+                        void *memory)
+{
+    struct proposal_page *pages = memory;
+    uint32_t count = sort_frames(c, db_pages, memory);
+
+    for (size_t i = count; i-- > 0;) {
+        const uint8_t *bytes;
+        uint64_t key;
+
+        memcpy(&key, (uint8_t *)memory + i * sizeof key, sizeof key);
+        pages[i].number = (uint32_t)(key >> 32);
+        pages[i].frame = (uint32_t)key;
+        bytes = pages[i].frame == capture_last(c)
+                    ? c->place
+                    : capture_frame(c, pages[i].frame);
+        pages[i].image = bytes ? bytes + WAL_FRAME_HEADER_BYTES : NULL;
+    }
+    return count;
 }
 
 /* The commit frame is in c->place, and not yet in the file. */
@@ -279,9 +287,7 @@ static int propose(struct capture *c)
     }
     p.count = collect(c, p.db_pages, pages);
     p.pages = pages;
-    rc = (uint64_t)p.count * p.page_size > TXN_BYTES_MAX
-             ? ERR_FULL
-             : c->hooks.propose(c->hooks.arg, &p, capture_last(c));
+    rc = c->hooks.propose(c->hooks.arg, &p, capture_last(c));
     free(pages);
     return rc;
 }
@@ -294,25 +300,19 @@ static bool is_unsummed(const uint8_t *header)
     return memcmp(header + 8, zeros, sizeof zeros) == 0;
 }
 
-bool capture_is_too_large(const struct capture *c)
-{
-    return (uint64_t)c->count * c->page_size > TXN_BYTES_MAX;
-}
-
 /* Both parts of a frame have come. */
 static void end_frame(struct capture *c, struct capture_answer *answer)
 {
-    struct capture_frame *f = &c->frames[c->count++];
     int rc = 0;
 
-    f->number = get_be32(c->place);
-    f->unsummed = is_unsummed(c->place);
+    c->numbers[c->count++] = get_be32(c->place);
+    if (c->unsummed == 0 && is_unsummed(c->place)) {
+        c->unsummed = capture_last(c);
+    }
     answer->commit = get_be32(c->place + 4) != 0;
     if (answer->commit) {
         rc = propose(c);
         c->phase = rc == 0 ? CAPTURE_SHOWN : CAPTURE_LOST;
-    } else if (capture_is_too_large(c)) {
-        rc = ERR_FULL; /* The commit would fail, after much more work. */
     }
     if (rc != 0) {
         fail(answer, rc);
@@ -457,10 +457,5 @@ uint32_t capture_last(const struct capture *c)
 
 bool capture_unsummed(const struct capture *c, uint32_t frame)
 {
-    for (uint32_t i = 0; i < c->count && c->first + i <= frame; i++) {
-        if (c->frames[i].unsummed) {
-            return true;
-        }
-    }
-    return false;
+    return c->unsummed != 0 && c->unsummed <= frame;
 }

@@ -53,17 +53,17 @@ enum capture_phase {
     CAPTURE_LOST   /* failed at the commit: nothing more may be written */
 };
 
-struct capture_frame;
-
 struct capture {
     struct capture_hooks hooks;
     enum capture_order order;
     enum capture_order told; /* in this transaction; ORDER_TOLD: not yet */
     enum capture_phase phase;
     uint32_t page_size;
-    uint32_t first; /* frame number of frames[0]; 0 = none yet */
-    struct capture_frame *frames;
-    uint32_t count, capacity;
+    uint32_t first;    /* frame number of numbers[0]; 0 = none yet */
+    uint32_t *numbers; /* The page number of each frame. */
+    uint32_t count;
+    size_t capacity;
+    uint32_t unsummed; /* The first frame without a checksum, or 0. */
     /* The frames as they lie in the WAL; if lean, only the one at hand. */
     uint8_t *memory;
     size_t memory_size;
@@ -100,8 +100,5 @@ bool capture_is_full(const struct capture *c);
 
 /* SQLite gave the write lock back; true when a transaction was accepted. */
 bool capture_unlock(struct capture *c);
-
-/* Returns true if the transaction has written more than TXN_BYTES_MAX. */
-bool capture_is_too_large(const struct capture *c);
 
 #endif

@@ -297,10 +297,6 @@ int guest_client_propose(struct guest_client *c, const struct proposal *p)
     if (sent) {
         return commit_answer(c, p);
     }
-    if (rc == ERR_TOO_BIG) {
-        return guest_talk_fail(c, ERR_FULL,
-                               "the transaction is too large to be replicated");
-    }
     guest_talk_broken(c, rc);
     if (rc == ERR_FULL) {
         return guest_talk_fail(c, rc, "no disk space for the WAL");

@@ -3,7 +3,7 @@
  *   SHARED     the node says that the file is not only waiting for content that
  *              the cluster has
  *   RESERVED   the node grants the lock; the file must still be empty
- *   writes     stay in memory (guest_new.h): the application's page size,
+ *   writes     are held back (guest_new.h): the application's page size,
  *              encoding and auto_vacuum are chosen by SQLite as always
  *   FCNTL_SYNC sent after all writes, whatever `synchronous` says: the whole
  *              file is proposed, with page 1 saying WAL mode
@@ -139,27 +139,39 @@ int guest_create_lock(struct guest_db *db)
         return rc;
     }
     share_with_node(db);
-    guest_new_begin(&db->fresh);
+    guest_new_begin(&db->fresh, db->path);
     guest_attached_begin(&db->client);
     return SQLITE_OK;
 }
 
+static int write_page(struct guest_db *db, const struct proposal_page *page,
+                      uint8_t *buffer)
+{
+    uint32_t size = db->fresh.page_size;
+
+    if (guest_new_take(&db->fresh, page->number, buffer) != 0) {
+        return SQLITE_IOERR_READ;
+    }
+    return db->main->pMethods->xWrite(db->main, buffer, (int)size,
+                                      (sqlite3_int64)(page->number - 1) * size);
+}
+
 static int write_pages(struct guest_db *db, const struct proposal *p)
 {
-    const sqlite3_io_methods *io = db->main->pMethods;
-    int rc = SQLITE_OK;
+    uint8_t *buffer = malloc(p->page_size);
+    int rc = buffer == NULL ? SQLITE_IOERR_NOMEM : SQLITE_OK;
 
-    if (db->journal != NULL) {
+    if (db->journal != NULL && rc == SQLITE_OK) {
         rc = db->journal->pMethods->xTruncate(db->journal, 0);
     }
     /* Page 1 last: until then the file is nothing that SQLite would read. */
-    for (uint32_t i = p->count; i > 0 && rc == SQLITE_OK; i--) {
-        rc = io->xWrite(db->main, p->pages[i - 1].image, (int)p->page_size,
-                        (sqlite3_int64)(i - 1) * p->page_size);
+    for (uint32_t i = 1; i <= p->count && rc == SQLITE_OK; i++) {
+        rc = write_page(db, &p->pages[i % p->count], buffer);
     }
     if (rc != SQLITE_OK) {
-        io->xTruncate(db->main, 0);
+        db->main->pMethods->xTruncate(db->main, 0);
     }
+    free(buffer);
     return rc;
 }
 
@@ -210,8 +222,7 @@ int guest_create_commit(struct guest_db *db)
     if (db->fresh.accepted || db->fresh.size == 0) {
         return SQLITE_OK;
     }
-    if (db->fresh.images[0] != NULL &&
-        !guest_create_accepts(db, db->fresh.images[0])) {
+    if (!guest_create_accepts(db, db->fresh.head)) {
         return SQLITE_READONLY;
     }
     err = guest_new_proposal(&db->fresh, &p);

@@ -194,9 +194,10 @@ static int file_read(sqlite3_file *file, void *bytes, int len,
     int rc;
 
     if (holds_pages(f)) {
-        return guest_new_read(&f->db->fresh, bytes, (size_t)len, offset) == 0
-                   ? SQLITE_OK
-                   : SQLITE_IOERR_SHORT_READ;
+        rc = guest_new_read(&f->db->fresh, bytes, (size_t)len, offset);
+        return rc == 0           ? SQLITE_OK
+               : rc == ERR_SHORT ? SQLITE_IOERR_SHORT_READ
+                                 : SQLITE_IOERR_READ;
     }
     if (f->kind == GUEST_WAL) {
         return guest_wal_read(f->db, bytes, (size_t)len, offset);
@@ -222,9 +223,6 @@ static int main_write(struct guest_file *f, const void *bytes, int len,
         return f->db->fresh.active ? SQLITE_OK : SQLITE_IOERR_WRITE;
     }
     err = guest_new_write(&f->db->fresh, bytes, (size_t)len, offset);
-    if (err == ERR_FULL) {
-        guest_wal_too_large(f->db);
-    }
     return err == 0 ? SQLITE_OK : guest_code_frame(err);
 }
 
@@ -265,8 +263,9 @@ static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
         return SQLITE_OK; /* the node reuses it */
     }
     if (holds_pages(f)) {
-        guest_new_truncate(&f->db->fresh, size);
-        return SQLITE_OK;
+        return guest_new_truncate(&f->db->fresh, size) == 0
+                   ? SQLITE_OK
+                   : SQLITE_IOERR_TRUNCATE;
     }
     return f->db->fresh.active ? SQLITE_OK : SQLITE_IOERR_TRUNCATE;
 }

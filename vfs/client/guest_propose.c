@@ -5,8 +5,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/clock.h"
-#include "base/err.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
 #include "vfs/client/guest_socket.h"
@@ -60,6 +58,7 @@ static int send_part(int fd, const struct proposal *p, struct part *part,
                      bool *sent)
 {
     struct session_message m = {.kind = SESSION_PROPOSE};
+    uint64_t sync_ms = (uint64_t)first * p->page_size / COMMIT_BYTES_PER_MS;
     struct buf head;
     size_t left;
     int rc;
@@ -80,7 +79,7 @@ static int send_part(int fd, const struct proposal *p, struct part *part,
         part->iov[0] = (struct iovec){head.data, head.len};
         part->iov[1] = (struct iovec){part->numbers, 4u * (size_t)count};
         rc = guest_socket_send(fd, part->iov, 2 + (int)count,
-                               clock_us() + timeout_ms * 1000ull, &left);
+                               (timeout_ms + sync_ms) * 1000, &left);
         *sent = m.propose.last && left == 0;
     }
     buf_close(&head);
@@ -129,9 +128,6 @@ int guest_propose_send(int fd, const struct proposal *p, uint64_t sequence,
     int rc = -ENOMEM;
 
     *sent = false;
-    if ((uint64_t)p->count * p->page_size > TXN_BYTES_MAX) {
-        return ERR_TOO_BIG;
-    }
     part.pages_max = (uint32_t)most;
     if (large) {
         part.iov = malloc((2 + most) * sizeof *iov);

@@ -10,9 +10,10 @@
 /* Images go from where they are into the socket; those that are only in the
  * WAL are read back a part at a time. On failure (ERR_*, -errno) *sent tells
  * whether all bytes of the last message were taken by the kernel: if not, the
- * node cannot act on the transaction. Each message has `timeout_ms` to leave.
- * `sequence` goes into its token. ERR_TOO_BIG above TXN_BYTES_MAX: nothing was
- * sent. */
+ * node cannot act on the transaction. `sequence` goes into its token.
+ *
+ * The node may stop reading for `timeout_ms`, plus the time that a slow disk
+ * needs to sync the pages that have been sent. */
 int guest_propose_send(int fd, const struct proposal *p, uint64_t sequence,
                        uint32_t timeout_ms, bool *sent);
 

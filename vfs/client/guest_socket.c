@@ -101,24 +101,24 @@ int guest_socket_connect(const char *marker, int *out)
     return 0;
 }
 
-/* 0 when `events` came (or an error that the next call will tell). */
+/* Returns 0 when `events` came, or an error that the next call will report. It
+ * looks once after the deadline, because this process may have been stopped. */
 static int wait_for(int fd, short events, uint64_t deadline_us)
 {
     struct pollfd p = {.fd = fd, .events = events};
     struct timespec t;
-    uint64_t now;
+    uint64_t left_us;
     int n;
 
     do {
-        now = clock_us();
-        if (now >= deadline_us) {
-            return -ETIMEDOUT;
-        }
-        t.tv_sec = (time_t)((deadline_us - now) / 1000000u);
-        t.tv_nsec = (long)((deadline_us - now) % 1000000u) * 1000;
+        uint64_t now = clock_us();
+
+        left_us = now < deadline_us ? deadline_us - now : 0;
+        t.tv_sec = (time_t)(left_us / 1000000u);
+        t.tv_nsec = (long)(left_us % 1000000u) * 1000;
         n = ppoll(&p, 1, &t, NULL);
-    } while (n == 0 || (n < 0 && errno == EINTR));
-    return n < 0 ? -errno : 0;
+    } while ((n == 0 && left_us > 0) || (n < 0 && errno == EINTR));
+    return n < 0 ? -errno : n == 0 ? -ETIMEDOUT : 0;
 }
 
 static int error_of(int e)
@@ -150,8 +150,8 @@ static size_t total(const struct iovec *iov, int count)
     return sum;
 }
 
-int guest_socket_send(int fd, struct iovec *iov, int count,
-                      uint64_t deadline_us, size_t *left)
+int guest_socket_send(int fd, struct iovec *iov, int count, uint64_t timeout_us,
+                      size_t *left)
 {
     struct msghdr m;
     ssize_t n;
@@ -165,7 +165,7 @@ int guest_socket_send(int fd, struct iovec *iov, int count,
         if (n >= 0) {
             advance(&iov, &count, (size_t)n);
         } else if (errno == EAGAIN || errno == EWOULDBLOCK) {
-            rc = wait_for(fd, POLLOUT, deadline_us);
+            rc = wait_for(fd, POLLOUT, clock_us() + timeout_us);
         } else if (errno != EINTR) {
             rc = error_of(errno);
         }

@@ -25,10 +25,10 @@ void guest_socket_close(int fd, uint64_t inode);
 int guest_socket_connect(const char *marker, int *fd);
 
 /* Send all of `iov` (which is changed on the way). ERR_CLOSED when the other
- * side is gone, -ETIMEDOUT at the deadline; *left are the bytes that the kernel
- * has not taken, and they are never delivered. */
-int guest_socket_send(int fd, struct iovec *iov, int count,
-                      uint64_t deadline_us, size_t *left);
+ * side is gone, -ETIMEDOUT if it reads nothing for `timeout_us`; *left are the
+ * bytes that the kernel has not taken, and they are never delivered. */
+int guest_socket_send(int fd, struct iovec *iov, int count, uint64_t timeout_us,
+                      size_t *left);
 
 /* Append what has arrived to `in`, waiting for at least one byte. ERR_CLOSED
  * at the end of the stream, -ETIMEDOUT at the deadline (0: do not wait). If a

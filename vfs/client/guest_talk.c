@@ -48,8 +48,7 @@ static int flush(struct guest_client *c)
     if (rc == 0 && c->out.len > 0) {
         iov.iov_base = c->out.data;
         iov.iov_len = c->out.len;
-        rc = guest_socket_send(c->fd, &iov, 1, guest_talk_in_ms(ANSWER_WAIT_MS),
-                               &left);
+        rc = guest_socket_send(c->fd, &iov, 1, ANSWER_WAIT_MS * 1000ull, &left);
     }
     buf_reset(&c->out);
     return rc;

@@ -130,17 +130,6 @@ int guest_wal_read(struct guest_db *db, uint8_t *bytes, size_t len,
     return SQLITE_OK;
 }
 
-void guest_wal_too_large(struct guest_db *db)
-{
-    guest_log(SQLITE_FULL,
-              "%s: the transaction changes more than 1 GiB of pages, which is "
-              "the limit. Split it into smaller transactions",
-              db->path);
-    if (db->client.slot != NULL) {
-        slot_report_too_large(db->client.slot);
-    }
-}
-
 int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
                     int64_t offset)
 {
@@ -164,8 +153,6 @@ int guest_wal_write(struct guest_db *db, const uint8_t *bytes, size_t len,
             guest_log(SQLITE_IOERR_WRITE,
                       "%s: SQLite %s writes its log in an unknown order",
                       db->path, sqlite3_libversion());
-        } else if (capture_is_too_large(&db->capture)) {
-            guest_wal_too_large(db);
         }
         return answer.commit ? guest_code_commit(answer.err)
                              : guest_code_frame(answer.err);

@@ -16,9 +16,6 @@ int guest_wal_store(struct guest_db *db, const void *bytes, size_t len,
 int guest_wal_put_frames(struct guest_db *db, const uint8_t *bytes, size_t len,
                          int64_t offset);
 
-/* Reports a transaction above TXN_BYTES_MAX to SQLite's log and to the node. */
-void guest_wal_too_large(struct guest_db *db);
-
 /* A sync failed with `rc`: what SQLite may be told. */
 int guest_wal_sync_failed(struct guest_db *db, int rc);
 

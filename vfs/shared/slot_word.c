@@ -594,11 +594,6 @@ uint64_t slot_take_wanted_age(struct slot_page *page)
                : __atomic_exchange_n(&page->wanted_age_us, 0, __ATOMIC_SEQ_CST);
 }
 
-void slot_report_too_large(struct slot_page *page)
-{
-    __atomic_store_n(&page->too_large, 1, __ATOMIC_SEQ_CST);
-}
-
 bool slot_take_too_large(struct slot_page *page)
 {
     return __atomic_load_n(&page->too_large, __ATOMIC_RELAXED) != 0 &&

@@ -80,7 +80,7 @@ struct slot_page {
     uint64_t fresh_us;
     /* The smallest age that a reader has asked for since the node looked. */
     uint64_t wanted_age_us;
-    /* A session has refused a transaction above TXN_BYTES_MAX. */
+    /* A library of release 1.3.0 has refused a transaction above 1 GiB. */
     uint64_t too_large;
     uint64_t unused;
     uint64_t fresh_start;
@@ -286,9 +286,7 @@ void slot_want_age(struct slot_page *page, uint64_t age_us);
 /* Returns and clears the smallest age that was asked for, or returns 0. */
 uint64_t slot_take_wanted_age(struct slot_page *page);
 
-/* A session reports that it has refused a transaction for its size. */
-void slot_report_too_large(struct slot_page *page);
-/* Returns true once for the reports since the last call. */
+/* Returns true once for the reports in `too_large` since the last call. */
 bool slot_take_too_large(struct slot_page *page);
 
 /* ---- checkpoints --------------------------------------------------------- */

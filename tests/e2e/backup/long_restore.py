@@ -119,10 +119,11 @@ class LongRestore(RestoreCase):
         self.assertSameFiles(cluster)
         self.assertEqual(os.path.getsize(cluster[1].path()), second.stat().st_size)
 
-    def test_a_transaction_fails_as_soon_as_it_exceeds_the_limit(self):
+    def test_the_node_logs_what_a_library_of_1_3_0_refuses_for_its_size(self):
         cluster = self.rows_cluster(1)
         log = cluster.folder / "library.log"
-        session = cluster.session(1, env={"MARMOT_LOG": log})
+        library = marmot.release("1.3.0") / "libmarmot-preload.so"
+        session = cluster.session(1, env={"MARMOT_LOG": log, "LD_PRELOAD": library})
         session.sql("BEGIN")
         with self.assertRaisesRegex(marmot.SqlError, "SQLITE_FULL"):
             for _ in range(120):

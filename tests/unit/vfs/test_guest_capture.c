@@ -7,10 +7,10 @@
 #include <cmocka.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/limits.h"
 #include "vfs/capture/guest_capture.h"
 #include "vfs/client/guest_new.h"
 
@@ -376,7 +376,53 @@ static void frames_without_a_checksum_are_remembered(void **state)
     assert_true(capture_unsummed(&r->c, 2));
     assert_true(capture_unsummed(&r->c, 99));
     assert_int_equal(capture_last(&r->c), 2);
+    if (r->c.order == CAPTURE_PAGE_FIRST) { /* ROLLBACK TO replaces frame 2. */
+        page(r, 2, 'b');
+    }
+    put(r, bytes, sizeof bytes, frame_at(2));
+    if (r->c.order == CAPTURE_HEADER_FIRST) {
+        page(r, 2, 'b');
+    }
+    assert_false(capture_unsummed(&r->c, 99));
     recorder_free(r);
+}
+
+static int check_many_pages(void *arg, const struct proposal *p, uint32_t frame)
+{
+    *(uint32_t *)arg = p->count;
+    for (uint32_t i = 0; i < p->count; i++) {
+        assert_int_equal(p->pages[i].number, i + 1);
+        assert_int_equal(p->pages[i].frame, frame - i);
+        assert_true((p->pages[i].image != NULL) == (i == 0));
+    }
+    return 0;
+}
+
+/* The frames are discarded, so this needs no disk space. */
+static void a_transaction_may_exceed_one_gib(void **state)
+{
+    static const uint8_t image[65536];
+    const uint32_t count = 16500;
+    uint32_t proposed = 0;
+    struct capture_hooks hooks = {check_many_pages, NULL, &proposed};
+    struct capture_answer answer;
+    struct capture c;
+
+    (void)state;
+    capture_init(&c, &hooks, CAPTURE_HEADER_FIRST);
+    capture_lock(&c, sizeof image);
+    for (uint32_t i = 0; i < count; i++) {
+        int64_t offset = (int64_t)wal_frame_offset(sizeof image, 100000 + i);
+        uint8_t bytes[24] = {0};
+
+        put_be32(bytes, count - i);
+        put_be32(bytes + 4, i + 1 == count ? count : 0);
+        capture_write(&c, bytes, sizeof bytes, offset, &answer);
+        capture_write(&c, image, sizeof image, offset + 24, &answer);
+        assert_int_equal(answer.step, CAPTURE_JOIN);
+    }
+    assert_int_equal(proposed, count);
+    capture_close(&c);
 }
 
 /* ---- a database that is being created ------------------------------------ */
@@ -390,7 +436,7 @@ static void held_pages_are_read_back_with_holes_as_zeros(void **state)
 
     (void)state;
     guest_new_init(&n);
-    guest_new_begin(&n);
+    guest_new_begin(&n, "/tmp/new.db");
     assert_int_equal(guest_new_read(&n, bytes, 16, 0), ERR_SHORT);
     memset(image, 'a', PAGE);
     assert_int_equal(guest_new_write(&n, image, PAGE, 0), 0);
@@ -405,28 +451,122 @@ static void held_pages_are_read_back_with_holes_as_zeros(void **state)
     assert_int_equal(bytes[8], 0);
     assert_int_equal(guest_new_proposal(&n, &p), 0);
     assert_int_equal(p.count, 3);
-    assert_int_equal(p.pages[0].image[18], 2);
-    assert_int_equal(p.pages[1].image[0], 0);
+    assert_int_equal(p.read(p.arg, p.pages[0].frame, image), 0);
+    assert_int_equal(image[18], 2);
+    assert_int_equal(p.read(p.arg, p.pages[1].frame, image), 0);
+    assert_int_equal(image[0], 0);
     free((void *)(uintptr_t)p.pages);
     guest_new_truncate(&n, PAGE);
     assert_int_equal(guest_new_read(&n, bytes, PAGE, PAGE), ERR_SHORT);
     guest_new_close(&n);
 }
 
-static void a_new_database_has_a_largest_size(void **state)
+#define LARGE_PAGE 65536
+
+static void hold(struct guest_new *n, uint32_t number, uint8_t fill)
 {
-    static const uint8_t image[65536];
+    static uint8_t image[LARGE_PAGE];
+
+    memset(image, fill, sizeof image);
+    assert_int_equal(
+        guest_new_write(n, image, sizeof image, (number - 1LL) * LARGE_PAGE),
+        0);
+}
+
+static uint8_t last_byte_of(const struct guest_new *n, uint32_t number)
+{
+    uint8_t byte;
+
+    assert_int_equal(
+        guest_new_read(n, &byte, 1, (int64_t)number * LARGE_PAGE - 1), 0);
+    return byte;
+}
+
+/* The file is sparse. */
+static void a_new_database_of_5_gib_is_proposed_without_its_lock_page(
+    void **state)
+{
+    static const uint8_t image[LARGE_PAGE];
+    const uint32_t last = 81920, lock_page = 16385;
+    struct stat file, directory;
     struct guest_new n;
+    struct proposal p;
 
     (void)state;
     guest_new_init(&n);
-    guest_new_begin(&n);
-    assert_int_equal(
-        guest_new_write(&n, image, 65536, (int64_t)TXN_BYTES_MAX - 65536), 0);
-    assert_int_equal(guest_new_write(&n, image, 65536, (int64_t)TXN_BYTES_MAX),
-                     ERR_FULL);
+    guest_new_begin(&n, "/tmp/new.db");
+    hold(&n, last, 'z');
+    hold(&n, 1, 'a');
+    assert_int_equal(n.head_bytes, NEW_HEAD_BYTES);
+    assert_int_equal(fstat(n.tail, &file), 0);
+    assert_int_equal(stat("/tmp", &directory), 0);
+    assert_int_equal(file.st_dev, directory.st_dev);
+    assert_int_equal(last_byte_of(&n, last), 'z');
+    assert_int_equal(last_byte_of(&n, last - 1), 0);
+    assert_int_equal(guest_new_proposal(&n, &p), 0);
+    assert_int_equal(p.db_pages, last);
+    assert_int_equal(p.count, last - 1);
+    assert_int_equal(p.pages[lock_page - 2].number, lock_page - 1);
+    assert_int_equal(p.pages[lock_page - 1].number, lock_page + 1);
+    free((void *)(uintptr_t)p.pages);
     assert_int_equal(guest_new_write(&n, image, 512, 0), ERR_CORRUPT);
-    assert_int_equal(guest_new_write(&n, image, 65536, 17), ERR_CORRUPT);
+    assert_int_equal(guest_new_write(&n, image, LARGE_PAGE, 17), ERR_CORRUPT);
+    guest_new_close(&n);
+}
+
+static void truncate_and_extend(const char *path, uint32_t kept)
+{
+    struct guest_new n;
+
+    guest_new_init(&n);
+    guest_new_begin(&n, path);
+    for (uint32_t i = 1; i <= 70; i++) {
+        hold(&n, i, (uint8_t)i);
+    }
+    assert_int_equal(guest_new_truncate(&n, (int64_t)kept * LARGE_PAGE), 0);
+    hold(&n, 71, 71);
+    for (uint32_t i = 1; i <= 71; i++) {
+        assert_int_equal(last_byte_of(&n, i), i <= kept || i == 71 ? i : 0);
+    }
+    guest_new_close(&n);
+}
+
+/* The head ends with page 64. */
+static void truncated_pages_do_not_return(void **state)
+{
+    (void)state;
+    truncate_and_extend("/tmp/new.db", 0);
+    for (uint32_t kept = 63; kept <= 65; kept++) {
+        truncate_and_extend("/tmp/new.db", kept);
+    }
+}
+
+static void pages_are_held_where_no_file_can_be_created(void **state)
+{
+    (void)state;
+    truncate_and_extend("/dev/null/new.db", 66);
+}
+
+static void taken_pages_free_their_disk_space(void **state)
+{
+    static uint8_t image[LARGE_PAGE];
+    struct guest_new n;
+    struct stat st;
+
+    (void)state;
+    guest_new_init(&n);
+    guest_new_begin(&n, "/tmp/new.db");
+    for (uint32_t i = 1; i <= 270; i++) {
+        hold(&n, i, (uint8_t)i);
+    }
+    for (uint32_t i = 1; i <= 270; i++) {
+        uint32_t number = i % 270 + 1; /* Page 1 is last. */
+
+        assert_int_equal(guest_new_take(&n, number, image), 0);
+        assert_int_equal(image[LARGE_PAGE - 1], (uint8_t)number);
+    }
+    assert_int_equal(fstat(n.tail, &st), 0);
+    assert_true(st.st_blocks * 512 < 4 << 20);
     guest_new_close(&n);
 }
 
@@ -457,7 +597,12 @@ int main(void)
         IN_BOTH_ORDERS(a_new_log_brings_its_page_size),
         IN_BOTH_ORDERS(frames_without_a_checksum_are_remembered),
         cmocka_unit_test(held_pages_are_read_back_with_holes_as_zeros),
-        cmocka_unit_test(a_new_database_has_a_largest_size),
+        cmocka_unit_test(a_transaction_may_exceed_one_gib),
+        cmocka_unit_test(
+            a_new_database_of_5_gib_is_proposed_without_its_lock_page),
+        cmocka_unit_test(truncated_pages_do_not_return),
+        cmocka_unit_test(pages_are_held_where_no_file_can_be_created),
+        cmocka_unit_test(taken_pages_free_their_disk_space),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

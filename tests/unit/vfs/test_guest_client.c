@@ -1,4 +1,6 @@
 /* One session's conversation with its node, good and bad. */
+#include <signal.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -478,18 +480,79 @@ static void an_image_that_cannot_be_read_back_fails_the_commit(void **state)
     talk_free(t);
 }
 
-static void a_transaction_above_the_limit_is_not_sent(void **state)
-{
-    uint32_t count = (uint32_t)(TXN_BYTES_MAX / 65536) + 1;
-    struct proposal p = {.page_size = 65536, .db_pages = count, .count = count};
-    struct talk *t = talk_new();
+/* The node stops reading at page `from`. After `node_ms`, a signal lets it
+ * continue, and stalls the program for `program_ms`. */
+static struct stall {
+    uint32_t from, node_ms, program_ms;
+    struct fake_node *node;
+} stall;
 
-    (void)state;
+static void end_node_stall(int number)
+{
+    (void)number;
+    /* The signal interrupts a wait for the socket, which holds no mutex. */
+    /* NOLINTNEXTLINE(bugprone-signal-handler,cert-sig30-c) */
+    FAKE(stall.node, stall.node->silent = false);
+    poll(NULL, 0, (int)stall.program_ms);
+}
+
+static int read_and_stall(void *arg, uint32_t frame, uint8_t *bytes)
+{
+    struct itimerval timer = {
+        .it_value = {stall.node_ms / 1000, stall.node_ms % 1000 * 1000L}};
+
+    (void)arg;
+    memset(bytes, 0, 1024);
+    if (frame == stall.from) {
+        FAKE(stall.node, stall.node->silent = true);
+        setitimer(ITIMER_REAL, &timer, NULL);
+    }
+    return 0;
+}
+
+/* Proposes 8 MiB with a timeout of half a second. */
+static int propose_with(struct stall plan)
+{
+    struct talk *t = talk_new();
+    struct proposal_page *pages = calloc(8192, sizeof *pages);
+    struct proposal p = {.page_size = 1024,
+                         .db_pages = 8192,
+                         .count = 8192,
+                         .pages = pages,
+                         .read = read_and_stall};
+    int rc;
+
+    for (uint32_t i = 0; i < p.count; i++) {
+        pages[i] = (struct proposal_page){i + 1, i + 1, NULL};
+    }
+    stall = plan;
+    stall.node = &t->f->node;
+    signal(SIGALRM, end_node_stall);
+    t->c.answer_ms = 500;
     assert_int_equal(lock(t), 0);
-    assert_int_equal(guest_client_propose(&t->c, &p), ERR_FULL);
-    assert_int_equal(t->f->node.parts, 0);
-    assert_true(guest_client_alive(&t->c));
+    rc = guest_client_propose(&t->c, &p);
+    alarm(0);
+    assert_int_equal(t->f->node.proposals, rc == 0);
+    free(pages);
     talk_free(t);
+    return rc;
+}
+
+static void a_program_may_stall_while_it_sends(void **state)
+{
+    (void)state;
+    assert_int_equal(propose_with((struct stall){
+                         .from = 1, .node_ms = 50, .program_ms = 1000}),
+                     0);
+}
+
+static void a_node_may_stall_longer_once_it_has_many_pages(void **state)
+{
+    (void)state;
+    assert_int_equal(
+        propose_with((struct stall){.from = 8192, .node_ms = 1000}), 0);
+    assert_int_equal(propose_with((struct stall){.from = 1, .node_ms = 20000}),
+                     ERR_CLOSED);
 }
 
 int main(void)
@@ -520,7 +583,8 @@ int main(void)
             the_slot_is_given_back_whatever_became_of_a_resumed_commit),
         cmocka_unit_test(a_proposal_that_was_cut_short_surely_failed),
         cmocka_unit_test(an_image_that_cannot_be_read_back_fails_the_commit),
-        cmocka_unit_test(a_transaction_above_the_limit_is_not_sent),
+        cmocka_unit_test(a_program_may_stall_while_it_sends),
+        cmocka_unit_test(a_node_may_stall_longer_once_it_has_many_pages),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -298,20 +298,14 @@ static void pages_are_where_the_decoder_says(void **state)
 
 static void the_largest_part_fits_and_one_page_more_does_not(void **state)
 {
-    struct session_propose r = {.page_size = 512,
-                                .count = PART_BYTES_MAX / 512,
-                                .number = TXN_PARTS_MAX - 1};
+    struct session_propose r = {
+        .page_size = 512, .count = PART_BYTES_MAX / 512, .number = UINT32_MAX};
     struct buf *out = *state;
 
     propose(out, &r);
     assert_int_equal(decode(out->data, out->len), 0);
     buf_reset(out);
     r.count++;
-    propose(out, &r);
-    assert_int_equal(decode(out->data, out->len), ERR_TOO_BIG);
-    buf_reset(out);
-    r.count = 1;
-    r.number = TXN_PARTS_MAX;
     propose(out, &r);
     assert_int_equal(decode(out->data, out->len), ERR_TOO_BIG);
 }
