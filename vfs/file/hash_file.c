@@ -491,15 +491,42 @@ int hash_file_write(const char *path, const char *database, uint32_t page_size,
     return rv;
 }
 
-/* ---- the position of the scrub ------------------------------------------- */
+/* ---- edits of the note --------------------------------------------------- */
+
+/* A new note would have the database's present times, and so hide a write of
+ * another program. The stored one is edited instead. */
+static void edit_note(const struct hash_file *f, struct block *note,
+                      unsigned index, uint64_t value)
+{
+    if (word(note, index) != value) {
+        put_le64(note->words[index], value);
+        put_le64(note->digest, digest_of(note, 0));
+        (void)write_at(f->fd, note, 0, 1);
+    }
+}
+
+/* A write would have changed the mtime too. */
+void hash_file_attributes_changed(struct apply *a)
+{
+    struct block note;
+    struct stat st;
+
+    if (pthread_mutex_trylock(&a->file_mutex) != 0) {
+        return;
+    }
+    if (a->hashes.is_attached && read_note(&a->hashes, &note) &&
+        db_handle_stat(a->files.db, &st) &&
+        word(&note, NOTE_MODIFIED) == nanoseconds(&st.st_mtim)) {
+        edit_note(&a->hashes, &note, NOTE_CHANGED, nanoseconds(&st.st_ctim));
+    }
+    pthread_mutex_unlock(&a->file_mutex);
+}
 
 uint32_t hash_file_verified(const struct apply *a)
 {
     return a->hashes.verified;
 }
 
-/* A new note would have the database's present times, and so hide a write of
- * another program. The stored one is edited instead. */
 void hash_file_set_verified(struct apply *a, uint32_t page)
 {
     struct hash_file *f = &a->hashes;
@@ -510,9 +537,7 @@ void hash_file_set_verified(struct apply *a, uint32_t page)
     }
     if (f->is_attached && f->verified != page && read_note(f, &note)) {
         f->verified = page;
-        put_le64(note.words[NOTE_VERIFIED], page);
-        put_le64(note.digest, digest_of(&note, 0));
-        (void)write_at(f->fd, &note, 0, 1);
+        edit_note(f, &note, NOTE_VERIFIED, page);
     }
     pthread_mutex_unlock(&a->file_mutex);
 }

@@ -61,11 +61,12 @@ void hash_file_remove(const char *path);
 int hash_file_write(const char *path, const char *database, uint32_t page_size,
                     const uint64_t *hashes, uint32_t pages);
 
-/* ---- the position of the scrub ---- */
+/* ---- edits of the note, which are unsynced and yield to a checkpoint ---- */
 
-/* Returns the stored page, or 0. */
+/* Call this after setting attributes of the database, which moves its ctime. */
+void hash_file_attributes_changed(struct apply *a);
+/* The scrub continues after this page, which is 0 if none is stored. */
 uint32_t hash_file_verified(const struct apply *a);
-/* Stores the page without a sync, unless a checkpoint is running. */
 void hash_file_set_verified(struct apply *a, uint32_t page);
 
 /* ---- for checkpoints, which hold file_mutex ---- */

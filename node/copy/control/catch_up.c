@@ -26,6 +26,7 @@
 #include "node/sessions/server.h"
 #include "node/transfer/images.h"
 #include "vfs/file/folder_names.h"
+#include "vfs/file/hash_file.h"
 #include "vfs/file/image/image.h"
 #include "vfs/file/restricted.h"
 #include "vfs/shared/managed.h"
@@ -248,6 +249,9 @@ void catch_up_follow(struct node *n, struct database *db)
     managed_mark(db->path);
     if (!uuid_is_none(&n->group[0].machine.cluster)) {
         managed_set_cluster(db->path, &n->group[0].machine.cluster);
+    }
+    if (db->apply != NULL) {
+        hash_file_attributes_changed(db->apply);
     }
     log_info("ready", "db=%s shard=%u txid=%" PRIu64 " pages=%u%s", db->name,
              db->group, db->copy.at.position.txid, db->checksum.pages,

@@ -188,6 +188,12 @@ class LargeDatabaseAfterCrash(RestartCase):
         node.wait_log(r"W damaged db=main .*page=300:")
         self.assertEqual(re.search(r"W damaged .*page=(\d+)", node.log())[1], str(resumed + 300))
 
+    def test_a_database_that_was_never_written_is_not_read(self):
+        """No checkpoint has noted the ctime since the nodes marked their files."""
+        for node in self.large_cluster(2, 128).nodes:
+            node.kill()
+            self.assertLess(self.start_and_count(node), 64 * MIB)
+
     def test_a_wrong_hash_is_not_used(self):
         node = self.crashed_node()
         with open(self.hashes, "r+b") as file:
