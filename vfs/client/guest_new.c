@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "base/file_io.h"
 #include "base/linux_calls.h"
+#include "base/path.h"
 #include "vfs/shared/wal_format.h"
 
 /* guest_new_take frees disk space in steps of this size. */
@@ -108,12 +109,10 @@ static int grow_head(struct guest_new *n, int64_t end)
  * file is in memory. It never takes the place of stdin, stdout or stderr. */
 static int open_tail(struct guest_new *n)
 {
-    const char *slash = strrchr(n->path, '/');
     char directory[PATH_MAX];
     int fd;
 
-    snprintf(directory, sizeof directory, "%.*s.",
-             slash == NULL ? 0 : (int)(slash - n->path + 1), n->path);
+    path_directory(n->path, directory);
     fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (fd < 0 && (errno == ENOSPC || errno == EDQUOT)) {
         return ERR_FULL;
