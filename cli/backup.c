@@ -21,6 +21,7 @@
 #include "base/paced_sync.h"
 #include "cli/backup_directory.h"
 #include "cli/check_unused.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 #include "import/check_file.h"
 #include "import/named_file.h"
@@ -91,7 +92,7 @@ static int check_fresh(const struct backup *b)
             "because the node has no majority or has not caught up. Ask "
             "another node with -pane. To save this copy anyway, add "
             "-accept-stale",
-            b->name);
+            database_label(b->name));
     }
     return 0;
 }
@@ -136,7 +137,7 @@ static int check_content(const struct backup *b, const char *file)
         return cli_fail(
             "%s is an exact copy of %s, but that database %s. Keep "
             "your earlier backups",
-            file, b->name, why);
+            file, database_label(b->name), why);
     }
     if (rv != 0) {
         cli_fail("warning: %s matches the node's checksum, but %s", file, why);
@@ -150,7 +151,7 @@ static int check_checksum(const struct backup *b)
         return cli_fail(
             "the backup of %s is incomplete or corrupt: its checksum is "
             "%016" PRIx64 ", not %016" PRIx64 ". Repeat the command",
-            b->name, b->found, b->checksum);
+            database_label(b->name), b->found, b->checksum);
     }
     return 0;
 }
@@ -189,11 +190,12 @@ static int print_done(const struct call *c, const struct backup *b,
                 "node cannot reach a majority of the voters, or has not "
                 "caught up with them. For a current "
                 "backup, ask another node with -pane\n",
-                b->name);
+                database_label(b->name));
     }
     if (!c->json) {
-        fprintf(out, "%s: %s at position %s, verified, in %s%s\n", b->name,
-                progress_bytes(b->size, room), b->position, file,
+        fprintf(out, "%s: %s at position %s, verified, in %s%s\n",
+                database_label(b->name), progress_bytes(b->size, room),
+                b->position, file,
                 b->freshness_unknown ? " (freshness unknown)" : "");
         return 0;
     }
@@ -382,7 +384,8 @@ static int note_path(const json_t *status, const json_t *database,
     const char *path = show_text(database, "path", room);
     size_t len = strlen(top);
     int rv = strncmp(path, top, len) == 0 && path[len] == '/'
-                 ? backup_directory_set_path(directory, name, path + len + 1)
+                 ? backup_directory_set_path(
+                       directory, backup_directory_file(name), path + len + 1)
                  : 0;
 
     return rv == 0 ? 0
@@ -469,10 +472,11 @@ static unsigned back_up_each(const struct call *c, const json_t *status,
         }
         if (status_has_no_pages(d)) {
             fprintf(stderr, "%s: empty, so there is nothing to back up\n",
-                    name);
+                    database_label(name));
             continue;
         }
-        snprintf(file, sizeof file, "%s/%s", directory, name);
+        snprintf(file, sizeof file, "%s/%s", directory,
+                 backup_directory_file(name));
         failed += !db_name_valid(name) ||
                   back_up(c, name, file, node_is_behind) != 0 ||
                   note_path(status, d, directory) != 0;

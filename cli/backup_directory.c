@@ -9,13 +9,16 @@
 
 #include "base/err.h"
 #include "base/file_io.h"
+#include "base/match.h"
 #include "base/new_file.h"
 #include "base/path.h"
 #include "base/probe.h"
 #include "base/state_file.h"
+#include "cli/database_label.h"
 #include "import/import_source.h"
 #include "import/named_file.h"
 #include "vfs/shared/db_header.h"
+#include "wire/ids.h"
 
 #define PATH_FILE "%s/.%s.path"
 
@@ -24,6 +27,22 @@ static void decode(const char *name, char path[FOLDER_FILE_BYTES])
     if (!folder_names_decode(name, path)) {
         snprintf(path, FOLDER_FILE_BYTES, "%s", name);
     }
+}
+
+/* A restore must derive the same name from the label, and must not take it for
+ * a hidden, compressed or incomplete file. */
+const char *backup_directory_file(const char *name)
+{
+    static const char *const unusable[] = {"*/*",    ".*",         "*.gz",
+                                           "*.part", "lost+found", NULL};
+    const char *label = database_label(name);
+    char encoded[DB_NAME_MAX + 1];
+
+    return !db_name_valid(label) && !matches_any(label, unusable, 0) &&
+                   folder_names_encode(label, encoded) &&
+                   strcmp(encoded, name) == 0
+               ? label
+               : name;
 }
 
 /* Other users may write the directory, so the draft must be a new file. */

@@ -1,13 +1,17 @@
 /* The directory that marmot backup -all writes.
  *
- * Each file has the name of its database. That name usually encodes the path
- * below -db-dir. If it does not, as after a rename, .NAME.path has the path. */
+ * Each file has the label of its database (pane/labels.h), or else its name.
+ * That usually gives the path below -db-dir. If it does not, as after a rename,
+ * .FILE.path has the path. */
 #ifndef CLI_BACKUP_DIRECTORY_H
 #define CLI_BACKUP_DIRECTORY_H
 
 #include <dirent.h>
 
 #include "vfs/file/folder_names.h"
+
+/* Returns the file name for the backup of database `name`. */
+const char *backup_directory_file(const char *name);
 
 /* Both functions return 0 or a negative error. */
 int backup_directory_set_path(const char *directory, const char *name,

@@ -8,8 +8,10 @@
 
 #include "base/json_fields.h"
 #include "cli/commands.h"
+#include "cli/database_label.h"
 #include "vfs/file/folder_names.h"
 #include "wire/follower_token.h"
+#include "wire/ids.h"
 
 bool database_argument_is(const struct call *c, int i)
 {
@@ -61,12 +63,42 @@ static const char *name_at(const json_t *status, const char *path)
     return NULL;
 }
 
+static const char *name_with_label(const json_t *status, const char *label)
+{
+    const json_t *database;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "databases"), i, database)
+    {
+        if (strcmp(database_label(field_text(database, "name")), label) == 0) {
+            return field_string(database, "name");
+        }
+    }
+    return NULL;
+}
+
+/* The command itself reports an invalid name that is no label either. */
+static void resolve_label(struct call *c, int i, json_t **status)
+{
+    struct call quiet = *c;
+    const char *name;
+
+    quiet.quiet = true;
+    *status = *status != NULL ? *status : http_get(&quiet, "/status", false);
+    name = name_with_label(*status, c->argv[i]);
+    c->argv[i] = name != NULL ? (char *)name : c->argv[i];
+}
+
 int database_arguments_resolve(struct call *c, json_t **status)
 {
     for (int i = 0; i < c->argc; i++) {
         const char *name;
 
-        if (strchr(c->argv[i], '/') == NULL || !database_argument_is(c, i)) {
+        if (db_name_valid(c->argv[i]) || !database_argument_is(c, i)) {
+            continue;
+        }
+        if (strchr(c->argv[i], '/') == NULL) {
+            resolve_label(c, i, status);
             continue;
         }
         if (*status == NULL &&
@@ -74,6 +106,7 @@ int database_arguments_resolve(struct call *c, json_t **status)
             return 1;
         }
         name = name_at(*status, c->argv[i]);
+        name = name != NULL ? name : name_with_label(*status, c->argv[i]);
         if (name == NULL) {
             cli_fail(
                 "the node at %s has no database at %s. marmot list shows the "

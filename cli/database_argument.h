@@ -4,10 +4,10 @@
 
 #include "cli/internal.h"
 
-/* Replaces each argument of the call that stands for a database and contains a
- * slash with the name of the database at that path. The names are borrowed from
- * *status, which starts as NULL and which the caller releases. Returns 0, or
- * the exit status after a message. */
+/* Replaces each argument of the call that stands for a database with that
+ * database's name, if it is a path or a label (pane/labels.h). The names are
+ * borrowed from *status, which starts as NULL and which the caller releases.
+ * Returns 0, or the exit status after a message. */
 int database_arguments_resolve(struct call *c, json_t **status);
 
 /* Returns true if argument `i` of the command stands for a database. */

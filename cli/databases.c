@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 
 static int print_done(const struct call *c, const char *name, const char *text)
@@ -13,7 +14,7 @@ static int print_done(const struct call *c, const char *name, const char *text)
     if (c->json) {
         printf("{\"database\": \"%s\"}\n", name);
     } else {
-        printf("%s: %s\n", name, text);
+        printf("%s: %s\n", database_label(name), text);
     }
     return 0;
 }
@@ -87,18 +88,18 @@ int databases_detach(const struct call *c)
 
 static bool is_confirmed(const char *name)
 {
-    char line[DB_NAME_MAX + 8];
+    char line[PATH_MAX];
 
     fprintf(
         stderr,
         "This removes database %s from all nodes. Each node renames its file "
         "to\nPATH.dropped-TIME. Type the name of the database to continue: ",
-        name);
+        database_label(name));
     if (fgets(line, sizeof line, stdin) == NULL) {
         return false;
     }
     line[strcspn(line, "\n")] = '\0';
-    return strcmp(line, name) == 0;
+    return strcmp(line, name) == 0 || strcmp(line, database_label(name)) == 0;
 }
 
 int databases_drop(const struct call *c)

@@ -12,6 +12,7 @@
 #include "base/json_fields.h"
 #include "base/peer_user.h"
 #include "cli/config.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 
 #define ANSWER_BYTES_MAX (64u << 20)
@@ -211,10 +212,12 @@ int exchange_find_user(struct exchange *x, uid_t *out)
 static void complain(const struct exchange *x)
 {
     json_t *document = exchange_parse_body(x);
-    const char *why = field_string(document, "error");
+    const char *why;
     const char *hint =
         x->status == 401 ? " (set it in the environment of this command)" : "";
 
+    database_labels_apply(document);
+    why = field_string(document, "error");
     if (why == NULL) {
         cli_fail(
             "%s answers with status %ld and an unknown body. Check that -pane "

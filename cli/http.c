@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/out_of_memory.h"
+#include "cli/database_label.h"
 #include "cli/exchange.h"
 #include "cli/internal.h"
 #include "import/acting.h"
@@ -78,6 +79,7 @@ static json_t *ask(const struct call *c, const char *path,
         (x.status / 100 == 2 || (how->any && x.status == 503))) {
         document = exchange_parse_body(&x);
     }
+    database_labels_learn(document);
     if (document == NULL) {
         exchange_explain(&x);
     }

@@ -9,6 +9,7 @@
 #include "base/err.h"
 #include "base/match.h"
 #include "base/path.h"
+#include "base/probe.h"
 #include "cli/archive/archive.h"
 #include "cli/backup_directory.h"
 #include "cli/restore.h"
@@ -166,6 +167,21 @@ static bool names_backup_directory(const struct call *c)
            !call_has(c, "o") && backup_directory_detect(c->argv[c->argc - 1]);
 }
 
+/* Backups of version 1.3.0 always have the name. Only the node knows the label
+ * of a hashed name. */
+static void find_backup(const struct call *c, char file[PATH_MAX])
+{
+    struct call quiet = *c;
+
+    quiet.quiet = true;
+    snprintf(file, PATH_MAX, "%s/%s", c->argv[1], c->argv[0]);
+    if (probe_path(file) == ERR_NOT_FOUND) {
+        json_decref(http_status_of(&quiet, c->argv[0]));
+        snprintf(file, PATH_MAX, "%s/%s", c->argv[1],
+                 backup_directory_file(c->argv[0]));
+    }
+}
+
 int restore_command(const struct call *c)
 {
     bool from_backups = names_backup_directory(c);
@@ -181,7 +197,9 @@ int restore_command(const struct call *c)
         cli_fail("usage: marmot restore DB FILE (marmot list shows the names)");
         return 2;
     }
-    snprintf(file, sizeof file, "%s/%s", c->argv[1], c->argv[0]);
+    if (from_backups) {
+        find_backup(c, file);
+    }
     return restore_run(
         c, &(struct restore_request){.name = c->argv[0],
                                      .file = from_backups ? file : c->argv[1]});

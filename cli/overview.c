@@ -258,15 +258,18 @@ void overview_print(const json_t *document, bool all)
 {
     const json_t *overview = json_object_get(document, "overview");
     const json_t *peers = json_object_get(document, "peers");
-    uint64_t followers =
-        show_number(json_object_get(document, "node"), "followers");
+    const json_t *node = json_object_get(document, "node");
+    uint64_t here = show_number(node, "followers");
+    uint64_t followers = show_number(node, "cluster_followers");
 
     if (overview == NULL) {
         return;
     }
     print_safety(overview, peers);
     if (followers > 0) {
-        printf("followers of this node: %" PRIu64 "\n", followers);
+        printf("followers: %" PRIu64 " in the cluster, %" PRIu64
+               " of this node\n",
+               followers, here);
     }
     if (all) {
         print_totals(json_object_get(overview, "databases"));

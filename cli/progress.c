@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 
 #define SHOW_MS 200u
@@ -54,8 +55,8 @@ static void print(const struct progress *p, uint64_t done, uint64_t all,
     char room[32];
 
     progress_erase();
-    fprintf(stderr, "%s %s: %3" PRIu64 " %% of %s", p->what, p->name,
-            all == 0 ? 100 : 100 * done / all, of);
+    fprintf(stderr, "%s %s: %3" PRIu64 " %% of %s", p->what,
+            database_label(p->name), all == 0 ? 100 : 100 * done / all, of);
     if (ms >= SHOW_MS) {
         fprintf(stderr, ", %s/s", progress_bytes(bytes * 1000 / ms, room));
     }
@@ -93,6 +94,6 @@ void progress_end(struct progress *p)
 void progress_note(const char *what, const char *name)
 {
     if (progress_wanted()) {
-        fprintf(stderr, "%s %s\n", what, name);
+        fprintf(stderr, "%s %s\n", what, database_label(name));
     }
 }

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/json_fields.h"
 #include "base/limits.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 #include "wire/ids.h"
 
@@ -99,7 +100,7 @@ static int print_renamed(const struct call *c, const char *name, const char *to)
         printf(
             "%s: renamed to %s. The files keep their paths. Update any flags "
             "that use the old name\n",
-            name, to);
+            database_label(name), to);
     }
     return 0;
 }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "cli/database_label.h"
 #include "cli/scratch.h"
 #include "cli/singleton_pause.h"
 #include "hosting/mirror/options.h"
@@ -160,14 +161,15 @@ static void report_done(const struct restore *r)
     if (r->call->json) {
         print_json(r, position);
     } else {
-        printf("%s: has the content of %s, at position %s\n", r->name,
-               r->request.label, position);
+        printf("%s: has the content of %s, at position %s\n",
+               database_label(r->name), r->request.label, position);
         if (r->request.importing) {
-            printf("%s: programs open it as %s\n", r->name, r->path);
+            printf("%s: programs open it as %s\n", database_label(r->name),
+                   r->path);
         }
         if (r->saved[0] != '\0') {
-            printf("%s: the previous content is saved as %s\n", r->name,
-                   r->saved);
+            printf("%s: the previous content is saved as %s\n",
+                   database_label(r->name), r->saved);
         }
         mention_mirrored_files(r);
     }

@@ -30,6 +30,7 @@
 #include "base/path.h"
 #include "base/probe.h"
 #include "base/sidecar.h"
+#include "cli/backup_directory.h"
 #include "cli/library.h"
 #include "cli/restore.h"
 #include "cli/scratch.h"
@@ -106,6 +107,12 @@ static bool may_contain(const char *directory, const char *file,
     return probe_path(path) != ERR_NOT_FOUND;
 }
 
+static bool has_backup(const char *directory, const char *file)
+{
+    return may_contain(directory, file, "") ||
+           may_contain(directory, file, ".gz");
+}
+
 /* A backup is matched by its name, and otherwise by its path. After renames,
  * those can select two databases for one backup, or one for two backups. */
 static bool check_unambiguous(struct restore *r, const char *directory)
@@ -123,8 +130,8 @@ static bool check_unambiguous(struct restore *r, const char *directory)
     folder_names_encode(current, other);
     if (may_contain(directory, q->relative_path, "") ||
         (strcmp(other, q->name) != 0 &&
-         (may_contain(q->backups, other, "") ||
-          may_contain(q->backups, other, ".gz")))) {
+         (has_backup(q->backups, other) ||
+          has_backup(q->backups, backup_directory_file(other))))) {
         return restore_fail(r,
                             "%s is a backup of the file %s, but the name %s "
                             "now belongs to %s. Choose the database with "

@@ -1,4 +1,5 @@
 /* What a node says, as tables. */
+#include <curl/curl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -6,13 +7,14 @@
 #include "base/limits.h"
 #include "cli/archive/archive.h"
 #include "cli/changes/changes.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/plain_programs.h"
 #include "cli/status_health.h"
 #include "cli/status_hosts.h"
 #include "cli/table.h"
-#include "wire/ids.h"
+#include "vfs/file/folder_names.h"
 
 #define DATABASES_SHOWN 20u
 #define PIDS_SHOWN 4u
@@ -215,7 +217,7 @@ static void add_database(struct table *t, const json_t *document,
                          const json_t *d, bool detailed)
 {
     const json_t *copy = json_object_get(d, "copy");
-    char name[DB_NAME_MAX + 16], room[32];
+    char name[PATH_MAX], room[32];
 
     snprintf(name, sizeof name, "%s%s", show_text(d, "name", room),
              is_internal(d) ? " (internal)" : "");
@@ -340,11 +342,17 @@ static void print_programs(const json_t *databases, bool detailed)
     table_print_filled(&t, stdout);
 }
 
+bool status_search_valid(const char *text)
+{
+    return text[0] != '\0' && strlen(text) < FOLDER_FILE_BYTES;
+}
+
 static bool has_usage_error(const struct call *c, const char *command)
 {
-    if (c->argc > 1 || (c->argc == 1 && !db_name_part_valid(c->argv[0]))) {
+    if (c->argc > 1 || (c->argc == 1 && !status_search_valid(c->argv[0]))) {
         cli_fail(
-            "usage: marmot %s [TEXT], where TEXT is part of a database name",
+            "usage: marmot %s [TEXT], where TEXT is part of a database's name "
+            "or path",
             command);
         return true;
     }
@@ -354,10 +362,12 @@ static bool has_usage_error(const struct call *c, const char *command)
 /* Asks for the databases that the command's argument selects. */
 static json_t *get_selected(const struct call *c, uint32_t limit)
 {
-    char path[DB_NAME_MAX + 64];
+    char path[3 * FOLDER_FILE_BYTES + 64];
+    char *match = curl_easy_escape(NULL, c->argc == 1 ? c->argv[0] : "", 0);
 
     snprintf(path, sizeof path, "/status?match=%s&limit=%" PRIu32,
-             c->argc == 1 ? c->argv[0] : "", limit);
+             match != NULL ? match : "", limit);
+    curl_free(match);
     return http_get(c, path, false);
 }
 
@@ -367,6 +377,9 @@ json_t *status_fetch(const struct call *c)
         get_selected(c, c->all || c->json ? UINT32_MAX : DATABASES_SHOWN);
 
     plain_programs_add(c, document);
+    if (!c->json) {
+        database_labels_apply(document);
+    }
     return document;
 }
 
@@ -449,7 +462,8 @@ static void print_why(const json_t *database)
 
     if (why != NULL && why[0] != '\0' &&
         !is_usable(json_object_get(database, "copy"))) {
-        printf("%s: %s\n", show_text(database, "name", name), why);
+        printf("%s: %s\n", database_label(show_text(database, "name", name)),
+               why);
     }
 }
 
@@ -459,7 +473,7 @@ static void print_list(const json_t *databases)
     json_t *d;
     size_t i;
 
-    table_init(&t, "DATABASE STATE PAGES SIZE PATH");
+    table_init(&t, "DATABASE STATE PAGES SIZE SHARD PATH");
     json_array_foreach(databases, i, d)
     {
         const json_t *copy = json_object_get(d, "copy");
@@ -468,6 +482,7 @@ static void print_list(const json_t *databases)
         add(&t, copy, "pages");
         add_bytes(&t,
                   show_number(copy, "page_size") * show_number(copy, "pages"));
+        add(&t, d, "shard");
         add(&t, d, "path");
     }
     table_print(&t, stdout);

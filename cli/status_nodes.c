@@ -10,7 +10,6 @@
 #include "cli/internal.h"
 #include "cli/node_choice.h"
 #include "cli/target.h"
-#include "wire/ids.h"
 
 struct section {
     struct call call;
@@ -21,7 +20,8 @@ struct section {
 bool status_nodes_apply(const struct call *c)
 {
     return c->command->run == show_status && !node_choice_is_explicit(c) &&
-           (c->argc == 0 || (c->argc == 1 && db_name_part_valid(c->argv[0]))) &&
+           (c->argc == 0 ||
+            (c->argc == 1 && status_search_valid(c->argv[0]))) &&
            host_node_count() > 1;
 }
 

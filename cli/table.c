@@ -1,10 +1,13 @@
 #include "cli/table.h"
 
+#include <locale.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <wchar.h>
 
 #include "base/output.h"
+#include "base/utf8.h"
 
 static char *copy(const char *text, size_t len)
 {
@@ -18,6 +21,35 @@ static char *copy(const char *text, size_t len)
     return out;
 }
 
+/* The commands run in the C locale, which knows only the widths of ASCII. */
+static size_t character_width(uint32_t c)
+{
+    static locale_t utf8;
+    locale_t before;
+    int width;
+
+    utf8 = utf8 != NULL ? utf8 : newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
+    before = uselocale(utf8);
+    width = wcwidth((wchar_t)c);
+    uselocale(before);
+    return width < 0 ? 1 : (size_t)width;
+}
+
+/* Returns the columns that a cell takes on a terminal. */
+static size_t width_of(const char *cell)
+{
+    size_t width = 0;
+
+    for (size_t at = 0, len = strlen(cell); at < len;) {
+        uint32_t c = 0;
+        size_t n = utf8_decode(cell + at, len - at, &c);
+
+        width += n > 1 ? character_width(c) : 1;
+        at += n > 1 ? n : 1;
+    }
+    return width;
+}
+
 static void add(struct table *t, const char *text, size_t len)
 {
     if (t->n == t->cap) {
@@ -29,10 +61,12 @@ static void add(struct table *t, const char *text, size_t len)
         }
         t->cells = cells;
     }
+    t->cells[t->n] = copy(text, len);
+    len = width_of(t->cells[t->n]);
     if (len > t->widths[t->n % t->columns]) {
         t->widths[t->n % t->columns] = len;
     }
-    t->cells[t->n++] = copy(text, len);
+    t->n++;
 }
 
 void table_init(struct table *t, const char *head)
@@ -72,7 +106,8 @@ void table_print(struct table *t, FILE *out)
         if (column + 1 == t->columns) {
             fprintf(out, "%s\n", t->cells[i]);
         } else {
-            fprintf(out, "%-*s  ", (int)t->widths[column], t->cells[i]);
+            fprintf(out, "%s%*s  ", t->cells[i],
+                    (int)(t->widths[column] - width_of(t->cells[i])), "");
         }
     }
     table_free(t);
@@ -93,7 +128,7 @@ void table_print_filled(struct table *t, FILE *out)
     size_t blanks = 0; /* They are printed only if a cell follows them. */
 
     for (size_t i = 0; t->n > t->columns && i < t->n; i++) {
-        size_t column = i % t->columns, len = strlen(t->cells[i]);
+        size_t column = i % t->columns, len = width_of(t->cells[i]);
 
         if (column == 0) {
             fputc('\n', out);

@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "cli/archive/archive.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 #include "cli/node_name.h"
 #include "cli/table.h"
@@ -50,10 +51,11 @@ static void print_copies(const json_t *answer)
         printf(
             "%s: only one copy could be read, and there is nothing to "
             "compare it with\n",
-            show_text(answer, "database", room));
+            database_label(show_text(answer, "database", room)));
     } else if (copies > 1 && copies < members) {
         printf("%s: copies of %" PRIu64 " of %zu nodes were compared\n",
-               show_text(answer, "database", room), copies, members);
+               database_label(show_text(answer, "database", room)), copies,
+               members);
     }
 }
 
@@ -71,7 +73,7 @@ static void print_nodes(const struct call *c, const json_t *answer)
     table_init(&t, "DATABASE NODE COPY PAGES DAMAGED CHECKSUM POSITION");
     json_array_foreach(nodes, i, node)
     {
-        table_add(&t, name == NULL ? "-" : name);
+        table_add(&t, name == NULL ? "-" : database_label(name));
         table_add(&t, node_cell(peers, show_number(node, "node"), host));
         add(&t, node, "state");
         add(&t, node, "pages");
@@ -160,7 +162,7 @@ static int verify(const struct call *c, const char *name)
         fprintf(stderr,
                 "marmot: warning: the verified copies of %s may be out of "
                 "date: the node cannot reach a majority of the voters\n",
-                name);
+                database_label(name));
     }
     if (c->json) {
         show_json(answer);

@@ -64,7 +64,7 @@ void groups_view_group(const struct groups *g, unsigned group,
         .log_entries = core_last(one->core) + 1 - core_first(one->core),
         .log_bytes = core_bytes(one->core) + one->pending_bytes,
         .preferred = one->preferred,
-        .by_hand = one->by_hand,
+        .by_hand = one->by_hand && !one->stand_in,
         .voters = groups_voters(g, group, voters),
         .role = role_of(one)};
     for (unsigned i = 0; i < out->voters; i++) {

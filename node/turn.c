@@ -32,6 +32,7 @@
 #include "node/core/features.h"
 #include "node/core/notify.h"
 #include "node/core/pace.h"
+#include "node/directory/folder.h"
 #include "node/directory/relocate.h"
 #include "node/directory/unconnected.h"
 #include "node/events.h"
@@ -253,6 +254,8 @@ void node_second(struct node *n)
     import_pause_tick(n);
     catalog_requests_tick(n);
     former_name_tick(n);
+    followers_tick(n);
+    folder_report_unhosted(n);
     copies_tell(n);
     file_expiry_tick(n);
     unconnected_tick(n, archiver_locate);

@@ -13,6 +13,7 @@
 #include "pane/conditions.h"
 #include "pane/health.h"
 #include "pane/host_rows.h"
+#include "pane/labels.h"
 #include "pane/singleton.h"
 
 /* The parts of the status document, while the node reports them. */
@@ -83,7 +84,7 @@ static json_t *node_of(const struct pane_node *n)
 {
     return json_pack(
         "{s:{s:o, s:o}, s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-        "s:o, s:b, s:o, s:o, s:b, s:o, s:o, s:b, s:o, s:o}",
+        "s:o, s:b, s:o, s:o, s:b, s:o, s:o, s:b, s:o, s:o, s:o}",
         "tls", "peers_expire", time_or_null(n->peers_expire), "pane_expires",
         time_or_null(n->pane_expires), "id", integer(n->id), "role",
         n->replica ? "replica" : "voter", "version", version_text, "cluster",
@@ -96,8 +97,8 @@ static json_t *node_of(const struct pane_node *n)
         "databases_to_move", integer(n->to_move), "db_dir",
         string_or_null(n->db_dir), "staged_restore", true, "cluster_databases",
         integer(n->cluster_databases), "uid", integer(geteuid()), "starting",
-        n->starting, "followers", integer(n->followers), "features",
-        integer(n->features));
+        n->starting, "followers", integer(n->followers), "cluster_followers",
+        integer(n->cluster_followers), "features", integer(n->features));
 }
 
 /* A member that is not connected cannot report for how long it has lagged. */
@@ -290,11 +291,19 @@ static json_t *programs_of(const struct status *status, const char *name)
     return programs.list;
 }
 
+/* A label that is not UTF-8 could be mistaken for another one. */
+static json_t *label_of(const struct pane_database *d)
+{
+    json_t *label = json_string(d->label);
+
+    return label != NULL ? label : answer_string(d->name);
+}
+
 static void list_database(void *arg, const struct pane_database *d)
 {
     struct status *status = arg;
     json_t *rows =
-        listing_admit(&status->databases, d->name, d->path, database_grade(d));
+        listing_admit(&status->databases, d->name, d->label, database_grade(d));
 
     if (rows == NULL) {
         return;
@@ -303,7 +312,8 @@ static void list_database(void *arg, const struct pane_database *d)
         rows,
         json_pack(
             "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:b}",
+            "s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:s, "
+            "s:b}",
             "name", answer_string(d->name), "health",
             health_of(d->health, d->health_why), "path", answer_string(d->path),
             "shard", integer(d->group), "uuid", string_or_null(d->uuid),
@@ -318,7 +328,9 @@ static void list_database(void *arg, const struct pane_database *d)
             "single_copy", d->single_copy, "changes", changes_of(d), "restore",
             restore_of(d), "singleton", singleton_json(&d->singleton),
             "archive", archive_database_document(&d->archived), "programs",
-            programs_of(status, d->name), "internal", d->internal));
+            programs_of(status, d->name), "internal", d->internal, "label",
+            label_of(d), "verdict", grade_name(database_grade(d)),
+            "writers_blocked", d->writers_blocked));
 }
 
 static void add_database(void *arg, const struct pane_database *d)
@@ -333,12 +345,14 @@ static void add_databases(const struct pane_source *s,
                           const struct selection *selection,
                           struct status *status)
 {
-    if (selection->name[0] != '\0' || selection->limit == SELECTION_ALL) {
+    if (selection->name[0] != '\0' ||
+        (selection->limit == SELECTION_ALL && selection->offset == 0)) {
         s->databases(s->of, selection->name, add_database, status);
     } else {
+        struct pane_page page = {selection->match, selection->offset,
+                                 selection->limit};
         unsigned matching =
-            s->overview(s->of, selection->match, selection->limit,
-                        &status->summary, list_database, status);
+            s->overview(s->of, &page, &status->summary, list_database, status);
 
         status->databases.matching = matching;
     }
@@ -347,8 +361,10 @@ static void add_databases(const struct pane_source *s,
 static void add_sink(void *arg, const struct pane_sink *k)
 {
     struct status *status = arg;
+    char room[PATH_MAX];
     json_t *rows =
-        listing_admit(&status->sinks, k->db, NULL,
+        listing_admit(&status->sinks, k->db,
+                      status->source->label(status->source->of, k->db, room),
                       sink_has_problem(k) ? GRADE_UNHEALTHY : GRADE_HEALTHY);
 
     if (rows == NULL) {
@@ -458,6 +474,18 @@ static json_t *former_names_json(const struct pane_source *s)
     return names;
 }
 
+/* The dashboard needs the real names only for its requests. */
+static void add_dashboard_rows(const struct pane_source *s, json_t *document)
+{
+    json_t *shared = host_rows(document, time(NULL));
+    json_t *rows = json_deep_copy(shared);
+
+    json_decref(shared);
+    labels_apply(rows, "takes_over", s->label, s->of);
+    labels_apply(document, "name", s->label, s->of);
+    json_object_set_new(document, "rows", rows);
+}
+
 json_t *document_status(const struct pane_source *s,
                         const struct selection *selection)
 {
@@ -490,7 +518,7 @@ json_t *document_status(const struct pane_source *s,
                         applications_elsewhere_json(s));
     json_object_set_new(document, "former_names", former_names_json(s));
     if (selection->with_rows) {
-        json_object_set_new(document, "rows", host_rows(document, time(NULL)));
+        add_dashboard_rows(s, document);
     }
     conditions_close(&status.found);
     return document;

@@ -323,8 +323,8 @@ void metrics_put_databases(const struct pane_options *o, unsigned single_copies,
     uint32_t databases_max = o->database_metrics;
     struct rows rows = {.is_public = o->monitor};
 
-    (void)s->overview(s->of, "", databases_max, &rows.summary, keep_database,
-                      &rows);
+    (void)s->overview(s->of, &(struct pane_page){"", 0, databases_max},
+                      &rows.summary, keep_database, &rows);
     put_totals(&rows.summary, single_copies, out);
     put_databases(&rows, out);
     put_sinks(o,

@@ -58,10 +58,11 @@ struct pane_node {
                                    host. */
     uint64_t features; /* The cluster has enabled these (wire/features.h). */
     unsigned shards, sessions;
-    unsigned followers;     /* This node serves so many. */
-    unsigned single_copies; /* So many databases are on one disk. */
-    bool growing;           /* shards are being added, */
-    unsigned to_move;       /* and so many databases have to go to others */
+    unsigned followers;         /* This node serves so many. */
+    unsigned cluster_followers; /* All connected members serve so many. */
+    unsigned single_copies;     /* So many databases are on one disk. */
+    bool growing;               /* shards are being added, */
+    unsigned to_move;           /* and so many databases have to go to others */
     uint64_t log_bytes, log_bytes_max;
     /* Until when certificates are valid, as time(); 0: there is none. */
     int64_t peers_expire, pane_expires;
@@ -169,7 +170,9 @@ struct pane_archive_now {
 
 struct pane_database {
     const char *name, *path, *state;
-    bool internal; /* It holds only a role or mirrored files. */
+    const char *label;    /* People know it by this (pane/labels.h). */
+    bool writers_blocked; /* The condition writers-blocked holds for it. */
+    bool internal;        /* It holds only a role or mirrored files. */
     unsigned group;
     enum pane_health health; /* PANE_OK, PANE_LAGGING or PANE_LOCKED */
     const char *health_why;
@@ -211,6 +214,12 @@ struct pane_database {
         uint32_t pages, done;
     } restore; /* This is the latest staged restore. */
     struct pane_singleton singleton;
+};
+
+/* A part of the databases, which are sorted by severity and then by label. */
+struct pane_page {
+    const char *match; /* Only names or labels that contain this count. */
+    uint32_t offset, limit;
 };
 
 /* A process of this host that uses a database. */
@@ -354,14 +363,13 @@ struct pane_source {
     void (*programs)(struct node *n, const char *name,
                      void (*each)(void *arg, const struct pane_program *p),
                      void *arg);
-    /* Fills the totals over all databases, and calls `each` for at most `limit`
-     * whose names contain `match`, those with a problem first. Returns how many
-     * names contain `match`. */
-    unsigned (*overview)(struct node *n, const char *match, uint32_t limit,
-                         struct summary *totals,
-                         void (*each)(void *arg,
-                                      const struct pane_database *db),
-                         void *arg);
+    /* Returns the label of database `name`, as labels_find does. */
+    const char *(*label)(void *node, const char *name, char room[PATH_MAX]);
+    /* Fills the totals over all databases, and calls `each` for those of the
+     * page. Returns how many databases match. */
+    unsigned (*overview)(
+        struct node *n, const struct pane_page *page, struct summary *totals,
+        void (*each)(void *arg, const struct pane_database *db), void *arg);
     /* Calls `each` for the receivers of database `name`. If `name` is "", it is
      * called for all that have a problem and for at least `limit` others. */
     void (*sinks)(struct node *n, const char *name, uint32_t limit,

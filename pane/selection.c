@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/flags.h"
-#include "base/sidecar.h"
 
 static const char *query(struct MHD_Connection *c, const char *key)
 {
@@ -17,17 +16,21 @@ static const char *query(struct MHD_Connection *c, const char *key)
 const char *selection_parse(struct MHD_Connection *c, struct selection *out)
 {
     const char *name = query(c, "name"), *match = query(c, "match");
-    const char *limit = query(c, "limit");
-    uint64_t n = SELECTION_ALL;
+    const char *limit = query(c, "limit"), *offset = query(c, "offset");
+    uint64_t n = SELECTION_ALL, skipped = 0;
 
-    if (strlen(name) > DB_NAME_MAX || strlen(match) > DB_NAME_MAX) {
-        return "name and match must not be longer than a database name";
+    if (strlen(name) > DB_NAME_MAX || strlen(match) > SELECTION_MATCH_MAX) {
+        return "name or match is longer than any database's name or path";
+    }
+    if (offset[0] != '\0' && !flags_number(offset, 0, UINT32_MAX, &skipped)) {
+        return "offset must be a number of databases";
     }
     if (limit[0] != '\0' && !flags_number(limit, 0, SELECTION_ALL, &n)) {
         return "limit must be a number of databases";
     }
     snprintf(out->name, sizeof out->name, "%s", name);
     snprintf(out->match, sizeof out->match, "%s", match);
+    out->offset = (uint32_t)skipped;
     out->limit = (uint32_t)n;
     out->with_rows = strcmp(query(c, "rows"), "1") == 0;
     return NULL;
@@ -35,18 +38,14 @@ const char *selection_parse(struct MHD_Connection *c, struct selection *out)
 
 bool selection_equal(const struct selection *a, const struct selection *b)
 {
-    return a->limit == b->limit && a->user == b->user &&
-           a->with_rows == b->with_rows && strcmp(a->name, b->name) == 0 &&
-           strcmp(a->match, b->match) == 0;
+    return a->offset == b->offset && a->limit == b->limit &&
+           a->user == b->user && a->with_rows == b->with_rows &&
+           strcmp(a->name, b->name) == 0 && strcmp(a->match, b->match) == 0;
 }
 
-bool selection_matches(const char *name, const char *path, const char *match)
+bool selection_matches(const char *name, const char *label, const char *match)
 {
-    const char *file = path != NULL ? strrchr(path, '/') : NULL;
-
-    return strcasestr(name, match) != NULL ||
-           (file != NULL && fnmatch("*" SIDECAR_SOCKET, name, 0) == 0 &&
-            strcasestr(file + 1, match) != NULL);
+    return strcasestr(name, match) != NULL || strcasestr(label, match) != NULL;
 }
 
 void listing_init(struct listing *l, const struct selection *selection)
@@ -57,13 +56,13 @@ void listing_init(struct listing *l, const struct selection *selection)
     }
 }
 
-json_t *listing_admit(struct listing *l, const char *name, const char *path,
+json_t *listing_admit(struct listing *l, const char *name, const char *label,
                       enum grade c)
 {
     const struct selection *s = l->selection;
     json_t *rows = l->rows[s->limit == SELECTION_ALL ? 0 : c];
 
-    if (!selection_matches(name, path, s->match) ||
+    if (!selection_matches(name, label, s->match) ||
         (s->name[0] != '\0' && strcmp(name, s->name) != 0)) {
         return NULL;
     }

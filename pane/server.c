@@ -130,14 +130,22 @@ static enum MHD_Result serve_status(struct pane *p, struct MHD_Connection *c,
 {
     struct selection selection;
     const char *why = selection_parse(c, &selection);
+    struct access_request r = request_of(c);
+    json_t *document;
 
     if (why != NULL) {
         return answer_error(c, MHD_HTTP_BAD_REQUEST, why);
     }
     selection.user = whose_programs(p, c);
-    return stream ? stream_open(p, c, &selection)
-                  : answer_json(c, MHD_HTTP_OK,
-                                document_status(p->options.source, &selection));
+    if (stream) {
+        return stream_open(p, c, &selection);
+    }
+    document = document_status(p->options.source, &selection);
+    if (selection.with_rows) {
+        json_object_set_new(document, "has_key",
+                            json_boolean(access_has_key(&p->access, &r)));
+    }
+    return answer_json(c, MHD_HTTP_OK, document);
 }
 
 static enum MHD_Result move(struct pane *p, struct MHD_Connection *c,

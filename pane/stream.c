@@ -1,7 +1,6 @@
 /* Server-sent events: the status document when a client connects, and again
  * whenever it has changed. Clients with the same selection share one document.
- * The dashboard also gets an event in each quiet tick, to know that the node
- * is alive. A client that has received everything is suspended, so it costs
+ * A client that has received everything is suspended, so it costs
  * nothing. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -162,10 +161,8 @@ static void update(struct stream *s)
         s->latest = s->current;
         s->latest->users++;
         send_to(s, s->latest);
-    } else if ((s->selection.with_rows || ++s->quiet_ticks >= QUIET_TICKS) &&
-               (sign = news_of(
-                    s->selection.with_rows ? "event: alive\ndata:" : ":", " ",
-                    "\n\n")) != NULL) {
+    } else if (++s->quiet_ticks >= QUIET_TICKS &&
+               (sign = news_of(":", " ", "\n\n")) != NULL) {
         send_to(s, sign);
         let_go(sign);
     }

@@ -22,7 +22,7 @@ enum grade database_grade(const struct pane_database *d)
     for (unsigned i = 0; i < d->n_copies; i++) {
         degraded = degraded || copy_has_problem(&d->copies[i]);
     }
-    return degraded ? GRADE_DEGRADED : GRADE_HEALTHY;
+    return degraded || d->writers_blocked ? GRADE_DEGRADED : GRADE_HEALTHY;
 }
 
 bool sink_has_problem(const struct pane_sink *sink)

@@ -1,4 +1,5 @@
-/* EXTENSION_FOLLOWER_ADDRESS: where a member serves followers (FORMATS.md). */
+/* EXTENSION_FOLLOWER_ADDRESS: where a member serves followers, and how many
+ * (FORMATS.md). */
 #ifndef WIRE_FOLLOWER_ADDRESS_H
 #define WIRE_FOLLOWER_ADDRESS_H
 
@@ -8,6 +9,7 @@
 struct follower_address {
     bool wants_reply;
     char bind[ADDRESS_MAX]; /* The sender's -bind-follow, or "" for none. */
+    uint32_t followers;     /* The sender serves this many. */
 };
 
 /* Appends the whole extension. Returns out->err. */

@@ -20,6 +20,7 @@
 #include "archive/timestamp.h"
 #include "base/json_fields.h"
 #include "cli/archive/internal.h"
+#include "cli/database_label.h"
 #include "cli/table.h"
 
 static json_t *point_of(const struct ltx_chain *c, const struct ltx_file *f)
@@ -296,7 +297,7 @@ static void add_row(struct table *t, const json_t *history, const json_t *range)
     bool competes = timeline != NULL && (strcmp(state, "ambiguous") == 0 ||
                                          strcmp(state, "superseded") == 0);
 
-    table_add(t, show_text(history, "database", room));
+    table_add(t, database_label(show_text(history, "database", room)));
     table_add(t, show_text(history, "history", room));
     add_point(t, json_object_get(range, "from"));
     add_point(t, json_object_get(range, "to"));

@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "base/json_fields.h"
 #include "cli/archive/internal.h"
+#include "cli/database_label.h"
 
 void archive_print(const json_t *document)
 {
@@ -161,13 +162,15 @@ static void report(const struct call *c, const char *name,
         show_json(answer);
         json_decref(answer);
     } else if (archived == NULL) {
-        printf("%s: empty, so there is nothing to archive\n", name);
+        printf("%s: empty, so there is nothing to archive\n",
+               database_label(name));
     } else if (why == NULL) {
         printf("%s: the archive restores to the live checksum %s at txid %s\n",
-               name, show_text(archived, "checksum", room),
+               database_label(name), show_text(archived, "checksum", room),
                show_text(archived, "txid", other));
     } else {
-        cli_fail("cannot verify the archive of %s: %s", name, why);
+        cli_fail("cannot verify the archive of %s: %s", database_label(name),
+                 why);
     }
 }
 

@@ -12,6 +12,7 @@
 #include "base/new_file.h"
 #include "base/path.h"
 #include "cli/cli.h"
+#include "cli/database_label.h"
 #include "cli/internal.h"
 #include "cli/table.h"
 #include "follow/token_text.h"
@@ -70,7 +71,8 @@ static void print_tokens(const json_t *answer)
     table_init(&t, "LABEL DATABASE STATE");
     for (size_t i = 0; i < json_array_size(tokens); i++) {
         table_add(&t, show_text(json_array_get(tokens, i), "label", room));
-        table_add(&t, show_text(json_array_get(tokens, i), "database", room));
+        table_add(&t, database_label(show_text(json_array_get(tokens, i),
+                                               "database", room)));
         table_add(&t, show_text(json_array_get(tokens, i), "state", room));
     }
     table_print(&t, stdout);

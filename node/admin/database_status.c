@@ -1,16 +1,22 @@
 #include "node/admin/database_status.h"
 
 #include "base/application_files.h"
+#include "base/match.h"
+#include "base/sidecar.h"
+#include "node/admin/db_state.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
 #include "node/changes/changes.h"
+#include "node/core/catalog.h"
 #include "node/core/group_state.h"
+#include "node/directory/location.h"
 #include "node/hosting/singleton_status.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/commit/staged_restore.h"
 #include "replication/lease/lease.h"
+#include "vfs/file/folder_names.h"
 
 static const char *slot_of(const struct database *db)
 {
@@ -135,6 +141,29 @@ bool status_is_internal(const struct node *n, const struct database *db)
             strcmp(suffix, ".role") == 0);
 }
 
+const char *status_label(const struct node *n, const struct database *db)
+{
+    const char *file = ends_with(db->name, SIDECAR_SOCKET)
+                           ? location_relative(n, db->path)
+                           : NULL;
+
+    return file != NULL ? file : db->name;
+}
+
+const char *status_find_label(void *node, const char *name, char room[PATH_MAX])
+{
+    const struct database *db = catalog_find(node, name);
+
+    return db != NULL                        ? status_label(node, db)
+           : folder_names_decode(name, room) ? room
+                                             : name;
+}
+
+bool status_is_blocked(const struct database *db)
+{
+    return !list_empty(&db->entry->active) && db->admin->writers_blocked;
+}
+
 static void see_database(struct node *n, struct database *db,
                          struct pane_database *out)
 {
@@ -143,6 +172,8 @@ static void see_database(struct node *n, struct database *db,
     *out = (struct pane_database){
         .name = db->name,
         .path = db->path,
+        .label = status_label(n, db),
+        .writers_blocked = status_is_blocked(db),
         .internal = status_is_internal(n, db),
         .state = db->m != NULL && db->m->frozen ? "moving" : database_state(db),
         .group = db->group,

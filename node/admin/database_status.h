@@ -14,4 +14,13 @@ void status_describe(struct node *n, struct database *db,
  * files. Only its name shows that, so a cluster without roles has none. */
 bool status_is_internal(const struct node *n, const struct database *db);
 
+/* Returns the label (pane/labels.h), which is borrowed from `db`. */
+const char *status_label(const struct node *n, const struct database *db);
+/* This is pane_source.label. */
+const char *status_find_label(void *node, const char *name,
+                              char room[PATH_MAX]);
+
+/* Returns true if the condition writers-blocked holds for `db`. */
+bool status_is_blocked(const struct database *db);
+
 #endif

@@ -11,6 +11,7 @@
 #include "node/admin/node_conditions.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/log.h"
 #include "base/match.h"
@@ -205,7 +206,7 @@ static void check_copies(struct node *n, struct conditions *found)
     char label[NODE_LABEL_BYTES];
     unsigned degraded;
 
-    (void)overview_see(n, "", 0, &totals, NULL, NULL);
+    overview_totals(n, &totals);
     for (unsigned i = 0; i < totals.n_lags; i++) {
         const struct member_lag *lag = &totals.lags[i];
 
@@ -217,6 +218,7 @@ static void check_copies(struct node *n, struct conditions *found)
         }
     }
     degraded = totals.by_grade[GRADE_DEGRADED];
+    degraded -= MIN(degraded, found->of[CONDITION_WRITERS_BLOCKED].count);
     if (degraded > 0 && !explains_copies(found)) {
         conditions_add(found, CONDITION_COPY_MISSING,
                        "%u database%s a missing or lagging copy", degraded,

@@ -180,6 +180,7 @@ static bool check_databases(struct node *n, struct conditions *found)
     for_each_active (db, n) {
         struct diagnosis d;
         bool needed = diagnose(n, db, &d);
+        unsigned blocked = found->of[CONDITION_WRITERS_BLOCKED].count;
 
         say(n, db, &d, &far_said);
         settled = settled && (db->health.settled || !needed);
@@ -188,6 +189,8 @@ static bool check_databases(struct node *n, struct conditions *found)
         } else {
             report_trouble(n, db, &d, needed, found);
         }
+        db->admin->writers_blocked =
+            found->of[CONDITION_WRITERS_BLOCKED].count > blocked;
     }
     return settled;
 }

@@ -1,8 +1,11 @@
 #include "node/admin/overview.h"
 
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
+#include "base/out_of_memory.h"
 #include "node/admin/database_status.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
@@ -139,78 +142,92 @@ static void read_totals(const struct node *n, struct summary *s)
     }
 }
 
+void overview_totals(struct node *n, struct summary *out)
+{
+    if (catalog_count(n) > 0) { /* Otherwise the shards may not exist yet. */
+        note_changes(n);
+        record_changes(n, out);
+        read_totals(n, out);
+    }
+}
+
 /* ---- the listing --------------------------------------------------------- */
 
-struct lister {
-    struct node *node;
-    const char *match;
-    uint32_t left; /* The listing has room for this many more databases. */
-    void (*each)(void *arg, const struct pane_database *db);
-    void *arg;
+struct row {
+    struct database *db;
+    const char *label;
+    bool is_blocked;
 };
 
-static bool matches(const struct database *db, const char *match)
+static int compare_rows(const void *one, const void *other)
 {
-    return selection_matches(db->name, db->path, match);
+    const struct row *a = one, *b = other;
+    int order = b->is_blocked - a->is_blocked;
+
+    order = order != 0 ? order : strverscmp(a->label, b->label);
+    return order != 0 ? order : strcmp(a->db->name, b->db->name);
 }
 
-/* The catalog's order keeps the rows in their places. */
-static void list_in_order(struct lister *l, enum grade c)
+/* Sorts the first `wanted` matching databases of a grade into `rows`, which has
+ * space for twice as many. Returns the number of all that match.
+ *
+ * Whenever `rows` is full, its second half is discarded. A database that sorts
+ * after the first half then costs one comparison. */
+static size_t select_first(struct node *n, enum grade c, const char *match,
+                           struct row *rows, size_t wanted)
 {
-    for_each_database (db, l->node) {
-        if (l->left == 0) {
-            return;
+    const struct list *all = &n->catalog->totals.by_grade[c];
+    size_t matching = 0, kept = 0;
+
+    for (struct list *at = all->next; at != all; at = at->next) {
+        struct database *db = CATALOG_DB(at, totals.in_grade);
+        struct row row = {db, status_label(n, db), status_is_blocked(db)};
+
+        if (!selection_matches(db->name, row.label, match)) {
+            continue;
         }
-        if (db->entry->totals.share.grade == c && matches(db, l->match)) {
-            l->left--;
-            status_describe(l->node, db, l->each, l->arg);
+        matching++;
+        if (wanted == 0 || (matching > 2 * wanted &&
+                            compare_rows(&row, &rows[wanted - 1]) > 0)) {
+            continue;
+        }
+        rows[kept++] = row;
+        if (kept == 2 * wanted) {
+            qsort(rows, kept, sizeof *rows, compare_rows);
+            kept = wanted;
         }
     }
+    qsort(rows, kept, sizeof *rows, compare_rows);
+    return matching;
 }
 
-static void list_problems(struct lister *l, enum grade c)
-{
-    const struct list *all = &l->node->catalog->totals.by_grade[c];
-
-    for (struct list *at = all->next; at != all && l->left > 0; at = at->next) {
-        l->left--;
-        status_describe(l->node, CATALOG_DB(at, totals.in_grade), l->each,
-                        l->arg);
-    }
-}
-
-static unsigned count_matches(const struct node *n, const char *match)
-{
-    unsigned count = 0;
-
-    for_each_database (db, n) {
-        count += matches(db, match);
-    }
-    return count;
-}
-
-unsigned overview_see(struct node *n, const char *match, uint32_t limit,
+unsigned overview_see(struct node *n, const struct pane_page *page,
                       struct summary *totals,
                       void (*each)(void *arg, const struct pane_database *db),
                       void *arg)
 {
-    struct lister l = {n, match, limit, each, arg};
-    bool visits_all = match[0] != '\0' || catalog_count(n) <= limit;
+    size_t end = MIN((uint64_t)page->offset + page->limit, catalog_count(n));
+    size_t before = 0; /* So many databases of worse grades match. */
+    struct row *rows;
 
     if (catalog_count(n) == 0) {
-        return 0; /* The shards may not exist yet. */
+        return 0;
     }
-    note_changes(n);
-    record_changes(n, totals);
-    read_totals(n, totals);
+    overview_totals(n, totals);
+    rows = must_alloc((2 * end + 1) * sizeof *rows);
     for (enum grade c = 0; c < GRADES; c++) {
-        /* Healthy databases are listed only if the others do not fill
-         * `limit`. */
-        if (visits_all || c == GRADE_HEALTHY) {
-            list_in_order(&l, c);
-        } else {
-            list_problems(&l, c);
+        size_t wanted = end - MIN(before, end);
+        size_t count = wanted > 0 || page->match[0] != '\0'
+                           ? select_first(n, c, page->match, rows, wanted)
+                           : totals->by_grade[c];
+
+        for (size_t i = 0; i < MIN(count, wanted); i++) {
+            if (before + i >= page->offset) {
+                status_describe(n, rows[i].db, each, arg);
+            }
         }
+        before += count;
     }
-    return match[0] != '\0' ? count_matches(n, match) : catalog_count(n);
+    free(rows);
+    return (unsigned)before;
 }

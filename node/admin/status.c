@@ -74,6 +74,7 @@ static void see_node(struct node *n, struct pane_node *out)
     out->to_move = shards_to_move(n);
     out->sessions = n->n_sessions;
     out->followers = followers_count(n);
+    out->cluster_followers = followers_in_cluster(n);
     out->single_copies = redundancy_single_copies(n, NULL, 0);
     out->log_bytes_max = o->max_log_bytes;
     out->pane_expires = n->watch->pane_files.expires;
@@ -220,6 +221,7 @@ static void fill_source(struct node *n)
         .groups = see_groups,
         .databases = see_databases,
         .programs = program_list_see,
+        .label = status_find_label,
         .overview = overview_see,
         .archive = archiver_see,
         .archive_now = archiver_now,

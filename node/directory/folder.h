@@ -36,5 +36,7 @@ bool folder_waits(struct node *n, char *why, size_t size);
 
 /* Reports the files that are not replicated. */
 void folder_conditions(const struct node *n, struct conditions *found);
+/* Calls copies_note_unhosted for those files. Call this once a second. */
+void folder_report_unhosted(struct node *n);
 
 #endif

@@ -2,6 +2,7 @@
 #include "base/err.h"
 #include "node/directory/folder.h"
 #include "node/directory/folder_attach.h"
+#include "node/transfer/copies.h"
 #include "pane/conditions.h"
 
 void folder_conditions(const struct node *n, struct conditions *found)
@@ -44,5 +45,22 @@ void folder_conditions(const struct node *n, struct conditions *found)
     if (f->others.count > 0) {
         other_files_describe(&f->others, n->options->db_dir, text, sizeof text);
         conditions_add(found, CONDITION_OTHER_FILES, "%s", text);
+    }
+}
+
+void folder_report_unhosted(struct node *n)
+{
+    const struct list *all;
+    char name[DB_NAME_MAX + 1];
+
+    if (n->folder == NULL) {
+        return;
+    }
+    all = &n->folder->skipped.names;
+    for (const struct list *l = all->next; l != all; l = l->next) {
+        if (folder_names_encode(
+                LIST_ENTRY(l, const struct queued_name, link)->name, name)) {
+            copies_note_unhosted(n, name);
+        }
     }
 }

@@ -4,7 +4,10 @@
  * or be older than a restart without the flag.
  *
  * A member of version 1.3.0 announces nothing. For a member that it has never
- * heard from, a node assumes its own port. A follower skips a wrong address. */
+ * heard from, a node assumes its own port. A follower skips a wrong address.
+ *
+ * While a member has followers, it repeats the announcement with their number
+ * once a second. A number that is not repeated expires. */
 #include "node/follow/addresses.h"
 
 #include <stdio.h>
@@ -20,10 +23,12 @@
 #include "wire/follower_address.h"
 
 #define ANSWER_WAIT_US 1000000u
+#define COUNT_VALID_US 3500000u
 
 struct announcement {
     uint64_t node, heard_us;
     char bind[ADDRESS_MAX];
+    uint32_t followers;
 };
 
 struct follower_addresses {
@@ -52,7 +57,8 @@ static struct announcement *find(struct node *n, uint64_t id)
 }
 
 /* A new member takes an unused entry, or that of a former member. */
-static void record(struct node *n, uint64_t id, const char *bind)
+static void record(struct node *n, uint64_t id, const char *bind,
+                   uint32_t followers)
 {
     struct announcement *all = table_of(n)->all, *a = find(n, id);
 
@@ -60,14 +66,15 @@ static void record(struct node *n, uint64_t id, const char *bind)
         a = member_find(n, all[i].node) == NULL ? &all[i] : NULL;
     }
     if (a != NULL) {
-        *a = (struct announcement){id, lease_clock_us(&n->env), ""};
+        *a = (struct announcement){id, lease_clock_us(&n->env), "", followers};
         snprintf(a->bind, sizeof a->bind, "%s", bind);
     }
 }
 
 static void announce(struct node *n, uint64_t to, bool wants_reply)
 {
-    struct follower_address m = {.wants_reply = wants_reply};
+    struct follower_address m = {.wants_reply = wants_reply,
+                                 .followers = followers_count(n)};
     struct buf out;
 
     snprintf(m.bind, sizeof m.bind, "%s", n->options->follow);
@@ -93,11 +100,33 @@ void followers_receive_address(struct node *n, uint64_t peer, const void *body,
     struct follower_address m;
 
     if (follower_address_decode(body, len, &m) == 0) {
-        record(n, peer, m.bind);
+        record(n, peer, m.bind, m.followers);
         if (m.wants_reply) {
             announce(n, peer, false);
         }
     }
+}
+
+void followers_tick(struct node *n)
+{
+    if (followers_count(n) > 0) {
+        announce(n, ALL_PEERS, false);
+    }
+}
+
+unsigned followers_in_cluster(struct node *n)
+{
+    unsigned count = followers_count(n);
+
+    for (unsigned i = 0; n->follower_addresses != NULL && i < NODES_MAX; i++) {
+        const struct announcement *a = &n->follower_addresses->all[i];
+
+        if (a->node != n->env.node_id &&
+            lease_clock_us(&n->env) - a->heard_us < COUNT_VALID_US) {
+            count += a->followers;
+        }
+    }
+    return count;
 }
 
 /* ---- the list ------------------------------------------------------------ */
@@ -124,7 +153,7 @@ void follower_addresses_known(struct node *n, struct follower_sources *out)
 {
     const struct registry *registry = &n->group[0].machine.registry;
 
-    record(n, n->env.node_id, n->options->follow);
+    record(n, n->env.node_id, n->options->follow, 0);
     out->count = 0;
     for (unsigned i = 0; i < registry->n; i++) {
         const struct registered *m = &registry->members[i];

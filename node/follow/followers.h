@@ -58,6 +58,10 @@ void followers_greet(struct node *n, uint64_t peer);
 /* Handles EXTENSION_FOLLOWER_ADDRESS, also without -bind-follow. */
 void followers_receive_address(struct node *n, uint64_t peer, const void *body,
                                size_t len);
+/* Call this once a second on a member. */
+void followers_tick(struct node *n);
+/* Returns how many followers this node and its connected peers serve. */
+unsigned followers_in_cluster(struct node *n);
 
 /* ---- tokens.c: see struct pane_source ---- */
 

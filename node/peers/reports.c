@@ -45,6 +45,7 @@ void reports_free(struct shard_reports *r)
         report_list_close(&r->unsent[kind]);
     }
     report_list_close(&r->marked);
+    report_list_close(&r->unhosted);
     report_list_close(&r->one_copy);
     report_list_close(&r->single_copy);
     free(r);

@@ -41,6 +41,7 @@ struct shard_reports {
     uint64_t repeated_us; /* The digests were last sent at this time. */
     unsigned repeats;     /* They have been sent this many times. */
     uint64_t members;     /* This is a hash of the members at the last tick. */
+    struct report_list unhosted;    /* See copies_note_unhosted. */
     struct report_list one_copy;    /* node/transfer/copies.c owns this set. */
     struct report_list single_copy; /* node/copy/redundancy.c owns this set. */
 };

@@ -14,6 +14,7 @@
 #include "node/copy/durable_reports.h"
 #include "node/core/catalog.h"
 #include "node/core/members.h"
+#include "node/core/unattached.h"
 #include "node/node.h"
 #include "node/peers/reports.h"
 #include "node/transfer/transfers.h"
@@ -251,6 +252,28 @@ static uint64_t hash_members(const struct node *n, unsigned group)
     return hash_bytes(ids, count * sizeof *ids);
 }
 
+void copies_note_unhosted(struct node *n, const char *name)
+{
+    struct shard_match found = shard_search(n, NULL, name);
+
+    if (found.m != NULL && found.m->local == NULL) {
+        (void)report_list_put(&found.shard->reports->unhosted, &found.m->uuid,
+                              sizeof found.m->uuid);
+        reports_mark(n, found.shard->group, &found.m->uuid);
+    }
+}
+
+/* The next tick withdraws each of these reports, unless it is noted again. */
+static void expire_unhosted(struct node *n, unsigned group)
+{
+    struct report_list *unhosted = &n->group[group].reports->unhosted;
+
+    for (unsigned i = 0; i < unhosted->count; i++) {
+        reports_mark(n, group, &unhosted->reports[i].db);
+    }
+    report_list_close(unhosted);
+}
+
 static void update_records(struct node *n, unsigned group)
 {
     const struct report_list *marked = &n->group[group].reports->marked;
@@ -262,6 +285,11 @@ static void update_records(struct node *n, unsigned group)
         buf_reset(&record);
         if (db != NULL) {
             struct copy_report c = copy_here(db);
+            (void)copy_encode(&c, &record);
+        } else if (report_list_find(&n->group[group].reports->unhosted,
+                                    &marked->reports[i].db) != NULL) {
+            struct copy_report c = {.db = marked->reports[i].db,
+                                    .state = COPY_REFUSED};
             (void)copy_encode(&c, &record);
         }
         reports_set(n, group, REPORT_COPIES, &marked->reports[i].db, &record);
@@ -295,6 +323,7 @@ static void tell_shard(struct node *n, struct group_state *g, bool new_peer)
     r->marked = (struct report_list){0};
     review(n, g->group, &marked);
     report_list_close(&marked);
+    expire_unhosted(n, g->group);
 }
 
 /* After a start, all databases are active while they wait to be opened. Their
@@ -325,6 +354,9 @@ void copies_tell(struct node *n)
         if (m != NULL) {
             reports_mark(n, db->group, &m->uuid);
         }
+    }
+    for_each_unattached (f, n) {
+        copies_note_unhosted(n, f->name);
     }
     new_peer = has_new_peer(n);
     for (unsigned i = 0; i < n->options->shards; i++) {

@@ -17,6 +17,11 @@ struct node;
  */
 void copies_tell(struct node *n);
 
+/* Makes the next copies_tell report a refused copy, if the cluster has database
+ * `name` and this node does not host it. Peers can thus tell a failure from a
+ * database that the node is not meant to host. */
+void copies_note_unhosted(struct node *n, const char *name);
+
 /* Handles a message that reports_receive takes. */
 void copies_heard(struct node *n, uint64_t peer, uint8_t message,
                   unsigned group, const void *payload, size_t len);

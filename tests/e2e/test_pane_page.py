@@ -239,7 +239,7 @@ class Page(DashboardCase):
     def test_many_databases_are_summarized_and_can_be_searched(self):
         names = [f"tenant{n}" for n in range(52)]
         page = self.open(self.cluster(1, databases=names)[1])
-        self.assertShows(page, "totals", "Showing 50 of 52, problems first")
+        self.assertShows(page, "totals", "Showing 1\u201350 of 52, problems first")
         page.click("#search")
         page.call("Input.insertText", text="NT51")
         self.assertShows(page, "totals", "Showing 1 of 1 that match")

@@ -58,7 +58,7 @@ static void check_follower_address(const struct extension *e)
     CHECK(extension_decode(out.data, out.len, &encoded) == 0);
     CHECK(follower_address_decode(encoded.body, encoded.len, &again) == 0);
     CHECK(again.wants_reply == m.wants_reply &&
-          strcmp(again.bind, m.bind) == 0);
+          again.followers == m.followers && strcmp(again.bind, m.bind) == 0);
     buf_close(&out);
 }
 

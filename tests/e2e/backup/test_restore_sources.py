@@ -245,6 +245,8 @@ class Directories(RestoreCase):
         self.succeeds("rename", "renamed.db", "other", node=old)
         backups = old.folder / "nightly"
         self.succeeds("backup", "-all", backups, node=old)
+        self.assertEqual({file.name for file in backups.glob("[!.]*")},
+                         {"plain.db", "a@b.org.db", "acme_2Fmain.db-marmot", "@" * 100 + ".db", "other"})
         marmot.run(["gzip", backups / "plain.db"])
         (backups / "plain.db-wal.gz").write_bytes(gzip.compress(b""))
         self.succeeds("import", "-all", backups, node=new)
@@ -255,7 +257,9 @@ class Directories(RestoreCase):
         self.succeeds("restore", "-all", backups, node=new)
         for name in names:
             self.assertSees(new, [(name,)], VALUES, f"dbs/{name}")
-        self.succeeds("restore", "other", backups, node=old)
+        (backups / "a@b.org.db").rename(backups / "a_40b.org.db-marmot")  # Version 1.3.0 names it so.
+        for name in "other", "a@b.org.db", "@" * 100 + ".db":
+            self.succeeds("restore", name, backups, node=old)
         marmot.make_database(old.folder / "tree/a/b/c.db", "CREATE TABLE t AS SELECT 1 AS a")
         self.succeeds("import", "-all", old.folder / "tree", node=new)
         self.assertSees(new, [(1,)], VALUES, "dbs/a/b/c")

@@ -29,10 +29,13 @@ class CopyCase(FollowerCase):
 
 
 class Page(FollowerCase, DashboardCase):
-    def test_the_dashboard_counts_the_followers(self):
-        cluster = self.sources(1)
-        self.following(cluster)
-        self.assertShows(self.open(cluster[1]), "overview", "Followers\n1\n")
+    def test_the_dashboard_counts_the_followers_of_the_cluster(self):
+        cluster = self.sources(2)
+        follower = self.following(cluster, "-from", cluster[2].follow)
+        page = self.open(cluster[1])
+        self.assertShows(page, "overview", "Followers\n1\n0 connected to this node")
+        follower.kill()
+        self.assertTrue(page.wait("!at('overview').innerText.includes('Followers')"))
 
 
 class Commits(CopyCase):
@@ -47,7 +50,7 @@ class Commits(CopyCase):
         self.assertEqual(follower.metric("follower_sweeps_total"), 1)
         self.assertEqual([pane.status(n)["node"]["followers"] for n in cluster.nodes], [0, 1, 0])
         self.assertIn("marmot_followers 1\n", pane.ask(cluster[2], "/metrics").body.decode())
-        self.assertIn("followers of this node: 1", pane.command("status", node=cluster[2]).stdout)
+        self.assertIn("followers: 1 in the cluster, 1 of this node", pane.command("status", node=cluster[2]).stdout)
         with self.assertRaises(sqlite3.OperationalError), contextlib.closing(
                 sqlite3.connect(follower.path, timeout=0)) as writer:
             writer.execute(INSERT)

@@ -18,6 +18,15 @@ IN_VIEW = """(selector => {
     const element = document.querySelector(selector), box = element.getBoundingClientRect();
     return element.contains(document.elementFromPoint(box.right - 8, box.top + box.height / 2));
 })"""
+# A switchover that meets a renewal of the role is answered with 202, but has no effect.
+LOSE_FIRST_POST = """{
+    const send = fetch;
+    window.fetch = (url, options) => {
+        if (options.method !== "POST") return send(url, options);
+        window.fetch = send;
+        return new Response("{}", {status: 202});
+    };
+}"""
 ENABLED = "[...document.querySelectorAll('main button:enabled:not(.quiet)')].length"
 
 
@@ -62,8 +71,7 @@ class Age(DashboardCase):
     def test_a_frozen_node_is_noticed_within_seconds(self):
         node = self.rows_cluster(1)[1]
         page = self.open(node, size=DESKTOP)
-        page.value("window.signs = 0; events.addEventListener('alive', () => signs++)")
-        self.assertTrue(page.wait("signs > 2"))
+        self.assertTrue(page.wait(f"heard > {page.value('heard')}"))
         node.process.send_signal(signal.SIGSTOP)
         self.addCleanup(node.process.send_signal, signal.SIGCONT)
         began = time.monotonic()
@@ -102,6 +110,7 @@ class Results(DashboardCase):
     def test_a_switchover_s_result_ends_with_its_host_and_the_takeover_is_shown(self):
         cluster, supervisors = self.singleton_cluster()
         page = self.open(cluster[1], size=DESKTOP)
+        page.value(LOSE_FIRST_POST)
         self.ask(page, "[data-key=switch-main-3]")
         self.answer(page, "Switch main over to node 3")
         self.assertResult(page, "good", r"^main runs on node 3\.$")

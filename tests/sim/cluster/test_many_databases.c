@@ -113,9 +113,9 @@ static void assert_totals(struct node *n)
     struct summary kept = {0}, walked = {0}, listed = {0};
     unsigned left = LISTED;
 
-    assert_int_equal(
-        overview_see(n, "", LISTED, &kept, add_to_summary, &listed),
-        catalog_count(n));
+    assert_int_equal(overview_see(n, &(struct pane_page){"", 0, LISTED}, &kept,
+                                  add_to_summary, &listed),
+                     catalog_count(n));
     for_each_database (db, n) {
         status_describe(n, db, add_to_summary, &walked);
     }
