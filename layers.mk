@@ -34,7 +34,7 @@ ORDER_hosting     := contract forward role mirror systemd companion
 ORDER_consensus   := store transport event .
 ORDER_cli         := . changes archive follow dev hosting/host hosting/mirror hosting/paths hosting/units hosting/companion hosting
 ORDER_replication := fsm .+copy+lease+commit
-ORDER_node        := options core peers changes copy+import transfer sessions+hosting catalog+directory archive copy/control cluster files follow admin .
+ORDER_node        := options core peers changes copy+import transfer sessions+hosting catalog+directory large archive copy/control cluster files follow admin .
 
 # Each of these files belongs to the layer of the directory after its "=".
 LOWERED := node/node.h=node/core

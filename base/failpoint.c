@@ -46,6 +46,7 @@ static const struct point {
     {"node.granted_sent", "GRANT was sent"},
     {"changes.job", "a job on the pool is about to write change events"},
     {"node.proposal", "a proposal has come, no copy has left"},
+    {"node.staged", "the log has some parts of a proposal, not the last"},
     {"node.proposed", "a proposal was given to the group"},
     {"node.committed", "the log has accepted, COMMITTED not sent"},
     {"node.answered", "COMMITTED was sent"},
@@ -124,6 +125,8 @@ static const struct point {
     {"member.remove", "a node is about to be taken out of a group"},
     {"member.left", "a group is about to say that a node is out of it"},
     {"file.members", "the list of members is about to be renamed"},
+    {"parts.append", "a parts file is about to grow (error: no space)"},
+    {"parts.complete", "a parts file is synced, and not reported"},
     /* the log */
     {"store.begin", "a batch is about to be written"},
     {"store.worker", "a worker thread is about to write a batch"},

@@ -61,8 +61,15 @@
 #define CHAIN_PAGES_MAX 64u
 #define CHAIN_BYTES_MAX (256u << 10)
 
-/* Raw page bytes of one transaction. SQLITE_FULL above. The log and the parts
- * being staged are held in memory, hence the bound. */
+/* A transaction is *large* above this many encoded bytes or parts. Its pages
+ * then bypass the log (node/large/large.h), and only disk space limits it. */
+#define LARGE_TXN_BYTES (8u << 20)
+#define LARGE_TXN_PARTS 256u
+/* This many parts hold more pages than SQLite's WAL can. */
+#define LARGE_TXN_PARTS_MAX (1u << 26)
+
+/* Raw page bytes of a transaction that is handled in memory: in the log while
+ * some member lacks FEATURE_PARTS_FILES, and for change events. */
 #define TXN_BYTES_MAX (1ull << 30)
 
 /* Pages by which a transaction may let a database grow beyond those that it

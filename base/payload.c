@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/new_file.h"
@@ -29,8 +30,9 @@
  * anyway. */
 #define LARGE_BYTES (96u << 10)
 #define AWAKE_BYTES (64u << 20)
+#define IDLE_BYTES (2u << 20) /* This is a multiple of every page size. */
 
-enum { AWAKE, MOVING, RESTS };
+enum { AWAKE, MOVING, RESTS, MAPPED };
 
 static _Atomic size_t awake; /* Bytes of large payloads in memory. */
 
@@ -62,6 +64,23 @@ struct payload *payload_take(struct buf *b)
     void *tight = len > 0 ? realloc(bytes, len) : NULL;
 
     return payload_new(tight != NULL ? tight : bytes, len);
+}
+
+struct payload *payload_map(int fd)
+{
+    struct payload *p;
+    struct stat st;
+    void *bytes = fstat(fd, &st) != 0 ? MAP_FAILED
+                                      : mmap(NULL, (size_t)st.st_size,
+                                             PROT_READ, MAP_SHARED, fd, 0);
+
+    if (bytes == MAP_FAILED) {
+        return NULL;
+    }
+    p = payload_new(bytes, 0);
+    p->len = (size_t)st.st_size;
+    p->rest = MAPPED;
+    return p;
 }
 
 struct payload *payload_ref(struct payload *p)
@@ -218,8 +237,12 @@ void payload_unref(struct payload *p)
         free_later(p);
         return;
     }
-    count(p, false);
-    free(p->bytes);
+    if (p->rest == MAPPED) {
+        (void)munmap(p->bytes, p->len);
+    } else {
+        count(p, false);
+        free(p->bytes);
+    }
     free(p);
 }
 
@@ -230,7 +253,8 @@ struct piece piece_keep(struct piece piece)
 {
     void *copy;
 
-    if (piece.in != NULL && piece.len >= piece.in->len / 2) {
+    if (piece.in != NULL &&
+        (piece.len >= piece.in->len / 2 || piece.in->rest == MAPPED)) {
         payload_ref(piece.in);
         return piece;
     }
@@ -245,4 +269,21 @@ struct piece piece_keep(struct piece piece)
 void piece_drop(struct piece piece)
 {
     payload_unref(piece.in);
+}
+
+/* The kernel maps some pages before each one that is read, so the range begins
+ * earlier than the piece. */
+void piece_idle(struct piece piece)
+{
+    size_t first, end;
+
+    if (piece.in == NULL || piece.in->rest != MAPPED) {
+        payload_idle(piece.in);
+        return;
+    }
+    first = (size_t)((const uint8_t *)piece.bytes - (uint8_t *)piece.in->bytes);
+    end = first + piece.len;
+    first = first < IDLE_BYTES ? 0 : (first / IDLE_BYTES - 1) * IDLE_BYTES;
+    (void)madvise((uint8_t *)piece.in->bytes + first, end - first,
+                  MADV_DONTNEED);
 }

@@ -22,6 +22,8 @@ struct payload {
 struct payload *payload_new(void *bytes, size_t len);
 /* Takes the content of the buffer, which must not be empty. */
 struct payload *payload_take(struct buf *b);
+/* Maps a whole file for reading. Returns NULL with errno set on failure. */
+struct payload *payload_map(int fd);
 struct payload *payload_ref(struct payload *p);
 void payload_unref(struct payload *p);
 
@@ -52,5 +54,7 @@ static inline struct piece piece_of(const void *bytes, size_t len)
  * a reference would retain a much larger payload. */
 struct piece piece_keep(struct piece piece);
 void piece_drop(struct piece piece);
+/* Like payload_idle(), but of a mapped file it releases only this piece. */
+void piece_idle(struct piece piece);
 
 #endif

@@ -369,8 +369,7 @@ const struct command commands[] = {
      "FILE and copies it, including its WAL, to the Raft directory. "
      "When the node runs and has a majority, it commits the content as one "
      "transaction and logs order_done, even after a crash. Each node saves its "
-     "old content as PATH.before-marmot-TIME. Above 1 GiB, the database is "
-     "dropped and created again instead, so programs must reopen it.",
+     "old content as PATH.before-marmot-TIME.",
      .example = "", .run = recover_command},
     {"secret", "", "print a new secret for -secret-file",
      "All nodes need the same secret.", .example = "> /etc/marmot/secret",

@@ -152,13 +152,17 @@ static bool is_usable(const json_t *copy)
     return strcmp(word, "ready") == 0 || strcmp(word, "empty") == 0;
 }
 
-/* What is wrong with it, or who is writing. */
+/* What is wrong with it, how far a large commit is, or who is writing. */
 static const char *trouble(const json_t *database, bool with_writer)
 {
     const json_t *health = json_object_get(database, "health");
     const json_t *writing = json_object_get(database, "writing");
     const char *why = json_string_value(json_object_get(health, "why"));
 
+    if (why == NULL) {
+        why = json_string_value(
+            json_object_get(json_object_get(database, "copy"), "progress"));
+    }
     if (why == NULL && with_writer) {
         why = json_string_value(json_object_get(writing, "locked_why"));
     }

@@ -28,6 +28,7 @@
 #include "node/copy/socket_path.h"
 #include "node/directory/folder_claim.h"
 #include "node/directory/folder_walk.h"
+#include "node/large/parts_file.h"
 #include "node/node.h"
 #include "node/unapplied.h"
 #include "pane/key_file.h"
@@ -336,7 +337,7 @@ static int check_members(const struct found *f, const struct recover *store)
 {
     const struct options *o = f->options;
     struct log_check c = {.found = f};
-    int rv = unapplied_new(store, &c.unapplied);
+    int rv = unapplied_new(store, o->raft_path, &c.unapplied);
 
     if (rv != 0) {
         return keep_log(o, o->raft_path, err_str(rv));
@@ -440,6 +441,7 @@ static void remove_store(struct options *o)
 
     (void)member_record_each(o->raft_path, forget_member, o);
     archiver_remove_state(o->raft_path);
+    parts_file_remove_all(o->raft_path);
     (void)store_paths_delete(o->raft_path);
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {
         snprintf(path, sizeof path, "%s/%s", o->raft_path, files[i]);

@@ -16,6 +16,7 @@
 #include "node/directory/location.h"
 #include "node/hosting/files_barrier.h"
 #include "node/hosting/singleton_fence.h"
+#include "node/large/large.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/outcome_query.h"
 #include "node/sessions/program.h"
@@ -212,6 +213,8 @@ int db_env_fill(struct node *n)
                              .lease_now_us = env_lease_now,
                              .propose = env_propose,
                              .rest = env_rest,
+                             .large = &large_env,
+                             .large_bytes = LARGE_TXN_BYTES,
                              .leader = env_leader,
                              .term = env_term,
                              .applied = env_applied,

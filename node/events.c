@@ -185,6 +185,9 @@ static void on_accepted(void *data, struct machine_db *m,
     struct group_state *g = data;
     struct database *db = m->local;
 
+    if (a->txn->large.parts != 0) {
+        redundancy_large_accepted(m);
+    }
     archiver_accepted(g, m, a);
     followers_accepted(g->node, m, a);
     outcomes_accepted(g->node->outcomes, m, &g->node->env);

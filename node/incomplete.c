@@ -83,7 +83,7 @@ unsigned incomplete_report(const struct recover *store, const char *raft_path,
                            const struct options *o)
 {
     struct check c = {.raft_path = raft_path, .options = o};
-    int rv = unapplied_new(store, &c.log);
+    int rv = unapplied_new(store, raft_path, &c.log);
 
     if (rv != 0) {
         warn_unchecked("this node's data", rv);

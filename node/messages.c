@@ -19,6 +19,7 @@
 #include "node/files/file_request.h"
 #include "node/follow/followers.h"
 #include "node/hosting/roles.h"
+#include "node/large/large.h"
 #include "node/sessions/outcome_query.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
@@ -172,6 +173,7 @@ static const struct route subtypes[] = {
     [EXTENSION_WRITING] = {.receive = lock_delay_receive},
     [EXTENSION_ARCHIVE] = {.receive = archiver_heard, .while_stopping = true},
     [EXTENSION_FOLLOWER_ADDRESS] = {.receive = followers_receive_address},
+    [EXTENSION_PARTS] = {.receive = large_receive, .while_stopping = true},
 };
 
 /* A message without a route comes from a later release, and is ignored. */

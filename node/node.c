@@ -36,6 +36,7 @@
 #include "node/follow/followers.h"
 #include "node/hosting/stored_files.h"
 #include "node/import/staging.h"
+#include "node/large/large.h"
 #include "node/parts.h"
 #include "node/process.h"
 #include "node/sessions/server.h"
@@ -115,6 +116,7 @@ static int start_member(struct node *n, char *why, size_t size)
         return -EINVAL;
     }
     node_conditions_log_flags(n);
+    large_start(n);
     rv = changes_start(n, why, size);
     rv = rv == 0 ? archiver_start(n, why, size) : rv;
     rv = rv == 0 ? start_databases(n, why, size) : rv;

@@ -94,6 +94,7 @@ struct node {
     struct transfers *transfers;
     _Atomic bool stopping; /* Long jobs read it too. */
     bool ready_said;
+    struct list large_txns; /* large/files.c */
     bool sessions_closed, groups_stopped;
     uint64_t stop_at_us;     /* sessions may finish until then */
     bool stop_delayed;       /* admin/stop_delay.c is waiting. */

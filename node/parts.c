@@ -17,6 +17,7 @@
 #include "node/core/pace.h"
 #include "node/directory/db_state.h"
 #include "node/directory/unconnected.h"
+#include "node/large/large.h"
 #include "node/sessions/db_state.h"
 #include "node/transfer/transfers.h"
 #include "replication/commit/outcomes.h"
@@ -84,6 +85,7 @@ void node_parts_init(struct node *n)
     list_init(&n->other_names);
     list_init(&n->roles);
     list_init(&n->file_requests);
+    list_init(&n->large_txns);
     n->limits.mappings = INT32_MAX;
 
     catalog_init(n);
@@ -105,6 +107,7 @@ void node_parts_init(struct node *n)
 
 void node_parts_close(struct node *n)
 {
+    large_close(n);
     free(n->follower_addresses);
     free(n->watch);
     in_step_free(n->in_step);

@@ -45,6 +45,7 @@
 #include "node/hosting/roles.h"
 #include "node/hosting/singleton.h"
 #include "node/import/staging.h"
+#include "node/large/large.h"
 #include "node/messages.h"
 #include "node/new_groups.h"
 #include "node/sessions/freshness.h"
@@ -86,6 +87,7 @@ static void database_step(struct node *n, struct database *db)
     followers_hosted(n, db);
     rename_step(n, db);
     resume_identify_file(db);
+    large_step(n, db);
     (void)copy_step(n, db);
     relocate_step(n, db);
     abandoned_import_step(n, db);
@@ -179,6 +181,7 @@ static void step_awake(struct node *n, struct list *queue)
             database_step(n, db);
         }
         if (copy_is_leaving(db)) {
+            large_step(n, db);
             archiver_step(n, db);
         }
         in_step_database(n, db);
@@ -257,6 +260,7 @@ void node_second(struct node *n)
     followers_tick(n);
     folder_report_unhosted(n);
     copies_tell(n);
+    large_tick(n);
     file_expiry_tick(n);
     unconnected_tick(n, archiver_locate);
 }

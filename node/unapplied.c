@@ -9,33 +9,66 @@
  * A file has a gap if the log cannot bring it up to date. Either the file is
  * missing or empty, and the log does not start from an empty database. Or the
  * file has the noted version, which is older than the first version, and no
- * shard's log has the transactions in between. */
+ * shard's log has the transactions in between. Or the file is older than a
+ * large transaction whose parts file is not here. */
 #include "node/unapplied.h"
 
 #include <stdlib.h>
 
+#include "base/err.h"
 #include "base/out_of_memory.h"
+#include "base/probe.h"
 #include "node/core/catalog.h"
+#include "node/large/parts_file.h"
+#include "replication/fsm/silent_events.h"
 #include "replication/fsm/state_machine.h"
 #include "vfs/file/apply.h"
 #include "vfs/file/checksum.h"
 
+/* A database has this as its `local`. */
+struct replayed {
+    struct db_version first; /* The log has no earlier version. */
+    uint64_t lost_txid;      /* This is the last one without its parts, or 0. */
+};
+
 struct unapplied {
     const struct recover *store;
+    const char *raft_path;
+    struct machine_events events;
     uint32_t shards;
     struct machine machines[];
 };
 
 /* ---- replaying ----------------------------------------------------------- */
 
-/* `local` keeps the first version that the log has of a database. */
+static const struct replayed *replayed_of(const struct machine_db *db)
+{
+    return db->local;
+}
+
 static void on_added(void *data, struct machine_db *db)
 {
-    struct db_version *first = must_alloc(sizeof *first);
+    struct replayed *r = must_alloc(sizeof *r);
 
     (void)data;
-    *first = (struct db_version){db->position, db->checksum, db->pages};
-    db->local = first;
+    r->first = (struct db_version){db->position, db->checksum, db->pages};
+    db->local = r;
+}
+
+static void on_accepted(void *data, struct machine_db *db,
+                        const struct machine_accept *a)
+{
+    const struct unapplied *u = data;
+    const struct parts_file f = {
+        .directory = u->raft_path,
+        .id = parts_id_of(&db->uuid, db->position.txid, &a->txn->token)};
+    char path[PARTS_PATH_BYTES];
+    struct replayed *r = db->local;
+
+    if (a->txn->large.parts != 0 &&
+        probe_path(parts_file_path(&f, true, path)) == ERR_NOT_FOUND) {
+        r->lost_txid = db->position.txid;
+    }
 }
 
 static void on_dropped(void *data, struct machine_db *db)
@@ -49,60 +82,6 @@ static void on_left(void *data, struct machine_db *db, uint32_t to)
     (void)to;
     on_dropped(data, db);
 }
-
-static void ignore(void *data)
-{
-    (void)data;
-}
-
-static void ignore_db(void *data, struct machine_db *db)
-{
-    (void)data, (void)db;
-}
-
-static void ignore_cluster(void *data, const struct entry_cluster *e)
-{
-    (void)data, (void)e;
-}
-
-static void ignore_holds(void *data, struct machine_db *db, uint64_t node)
-{
-    (void)data, (void)db, (void)node;
-}
-
-static void ignore_accepted(void *data, struct machine_db *db,
-                            const struct machine_accept *accept)
-{
-    (void)data, (void)db, (void)accept;
-}
-
-static void ignore_decided(void *data, struct machine_db *db,
-                           const struct token *token,
-                           enum machine_verdict verdict)
-{
-    (void)data, (void)db, (void)token, (void)verdict;
-}
-
-static void ignore_shards(void *data, uint32_t shards, bool exact)
-{
-    (void)data, (void)shards, (void)exact;
-}
-
-static const struct machine_events events = {
-    .enrolled = on_added,
-    .adopted = on_added,
-    .dropped = on_dropped,
-    .left = on_left,
-    .cluster = ignore_cluster,
-    .members = ignore,
-    .jumped = ignore_db,
-    .holds = ignore_holds,
-    .accepted = ignore_accepted,
-    .decided = ignore_decided,
-    .renamed = ignore_db,
-    .shards = ignore_shards,
-    .moving = ignore,
-};
 
 static int replay(struct machine *m, const struct store_group *log)
 {
@@ -120,7 +99,8 @@ static int replay(struct machine *m, const struct store_group *log)
     return rv;
 }
 
-int unapplied_new(const struct recover *store, struct unapplied **out)
+int unapplied_new(const struct recover *store, const char *raft_path,
+                  struct unapplied **out)
 {
     uint32_t shards = recover_identity(store)->shards;
     struct unapplied *u =
@@ -128,9 +108,15 @@ int unapplied_new(const struct recover *store, struct unapplied **out)
     int rv = 0;
 
     u->store = store;
+    u->raft_path = raft_path;
+    u->events = machine_silent_events(u);
+    u->events.enrolled = u->events.adopted = on_added;
+    u->events.accepted = on_accepted;
+    u->events.dropped = on_dropped;
+    u->events.left = on_left;
     for (; rv == 0 && u->shards < shards; u->shards++) {
         struct machine *m = &u->machines[u->shards];
-        machine_init(m, &events);
+        machine_init(m, &u->events);
         m->group = u->shards;
         rv = replay(m, recover_log(store, u->shards));
     }
@@ -171,16 +157,21 @@ static const struct machine_db *find_newest(struct unapplied *u,
     return newest;
 }
 
-static bool log_has_state(const struct store_group *log, const struct uuid *id,
-                          uint64_t checksum)
+/* Returns true if a transaction from `txid` on ends with that checksum. */
+static bool log_has_state(const struct unapplied *u, const struct uuid *id,
+                          uint64_t txid, uint64_t checksum)
 {
-    for (size_t i = 0; i < log->n; i++) {
-        const struct raft_buffer *b = &log->entries[i].buf;
-        struct entry e;
-        if (log->entries[i].type == RAFT_COMMAND &&
-            entry_decode(b->base, b->len, &e) == 0 && e.kind == ENTRY_TXN &&
-            e.txn.checksum == checksum && uuid_equal(&e.txn.db, id)) {
-            return true;
+    for (uint32_t i = 0; i < u->shards; i++) {
+        const struct store_group *log = recover_log(u->store, i);
+        for (size_t k = 0; k < log->n; k++) {
+            const struct raft_buffer *b = &log->entries[k].buf;
+            struct entry e;
+            if (log->entries[k].type == RAFT_COMMAND &&
+                entry_decode(b->base, b->len, &e) == 0 && e.kind == ENTRY_TXN &&
+                e.txn.checksum == checksum && e.txn.base.txid + 1 >= txid &&
+                uuid_equal(&e.txn.db, id)) {
+                return true;
+            }
         }
     }
     return false;
@@ -189,16 +180,13 @@ static bool log_has_state(const struct store_group *log, const struct uuid *id,
 static bool is_earlier(const struct unapplied *u, const struct machine_db *db,
                        const struct member_record *record, uint64_t checksum)
 {
-    const struct db_version *first = db->local;
+    const struct db_version *first = &replayed_of(db)->first;
     bool found = checksum == first->checksum ||
                  (record->copy.noted.valid &&
                   record->copy.noted.version.checksum == checksum &&
                   record->copy.noted.version.position.txid < db->position.txid);
 
-    for (uint32_t i = 0; !found && i < u->shards; i++) {
-        found = log_has_state(recover_log(u->store, i), &db->uuid, checksum);
-    }
-    return found;
+    return found || log_has_state(u, &db->uuid, 0, checksum);
 }
 
 static int scan(const char *path, bool checkpoint, uint64_t *checksum)
@@ -261,7 +249,7 @@ void unapplied_each(struct unapplied *u,
 static bool log_continues(const struct unapplied *u,
                           const struct machine_db *db, uint64_t txid)
 {
-    const struct db_version *first = db->local;
+    const struct db_version *first = &replayed_of(db)->first;
 
     for (uint32_t i = 0; i < u->shards && txid < first->position.txid; i++) {
         const struct store_group *log = recover_log(u->store, i);
@@ -280,17 +268,19 @@ static bool log_continues(const struct unapplied *u,
 
 bool unapplied_can_build(const struct unapplied *u, const struct machine_db *db)
 {
-    const struct db_version *first = db->local;
+    const struct db_version *first = &replayed_of(db)->first;
 
-    return first->pages == 0 || (db->born_empty && log_continues(u, db, 0));
+    return replayed_of(db)->lost_txid == 0 &&
+           (first->pages == 0 || (db->born_empty && log_continues(u, db, 0)));
 }
 
 /* A node notes its file's version before a snapshot takes it past that file. */
 int unapplied_find_gap(const struct unapplied *u, const struct machine_db *db,
                        const struct member_record *record, bool *gap)
 {
-    const struct db_version *first = db->local;
+    const struct db_version *first = &replayed_of(db)->first;
     const struct db_version *noted = &record->copy.noted.version;
+    uint64_t lost_txid = replayed_of(db)->lost_txid;
     enum file_kind kind = FILE_MISSING;
     uint64_t checksum = 0;
     uint32_t page_size;
@@ -299,6 +289,9 @@ int unapplied_find_gap(const struct unapplied *u, const struct machine_db *db,
     *gap = false;
     if (rv == 0 && (kind == FILE_MISSING || kind == FILE_EMPTY)) {
         *gap = !unapplied_can_build(u, db);
+    } else if (rv == 0 && kind == FILE_WAL && lost_txid != 0) {
+        rv = scan(record->path, false, &checksum);
+        *gap = rv == 0 && !log_has_state(u, &db->uuid, lost_txid, checksum);
     } else if (rv == 0 && kind == FILE_WAL && record->copy.noted.valid &&
                noted->position.txid < first->position.txid &&
                noted->checksum != first->checksum &&

@@ -12,7 +12,8 @@ struct unapplied;
 /* Replays the logs of `store`, which must outlive the result. Entries count
  * even if they may be uncommitted, because only a majority can tell. Returns 0
  * or an error. */
-int unapplied_new(const struct recover *store, struct unapplied **out);
+int unapplied_new(const struct recover *store, const char *raft_path,
+                  struct unapplied **out);
 void unapplied_free(struct unapplied *u);
 
 /* Sets *behind if the file at `path` has an earlier state of the database in

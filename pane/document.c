@@ -195,15 +195,15 @@ static json_t *copies_of(const struct pane_database *d)
 
 static json_t *copy_of(const struct pane_database *d)
 {
-    return json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "state",
-                     d->state, "position",
-                     position(d->applied_txid, d->applied_hash), "checksum",
-                     hex(d->checksum), "page_size", integer(d->page_size),
-                     "pages", integer(d->pages), "image_percent",
-                     d->image_percent < 0 ? json_null()
-                                          : integer((unsigned)d->image_percent),
-                     "wal_frames", integer(d->wal_frames), "wal_written_back",
-                     integer(d->wal_written_back));
+    return json_pack(
+        "{s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "state", d->state,
+        "position", position(d->applied_txid, d->applied_hash), "checksum",
+        hex(d->checksum), "page_size", integer(d->page_size), "pages",
+        integer(d->pages), "image_percent",
+        d->image_percent < 0 ? json_null()
+                             : integer((unsigned)d->image_percent),
+        "wal_frames", integer(d->wal_frames), "wal_written_back",
+        integer(d->wal_written_back), "progress", string_or_null(d->progress));
 }
 
 static json_t *writing_of(const struct pane_database *d)

@@ -204,8 +204,9 @@ struct pane_database {
     bool tells_changes; /* -changes: up to a txid, since the start */
     uint64_t changes_txid, changes_lines, changes_lost;
     struct pane_archived archived;
-    int image_percent; /* of one that arrives; -1: none does */
-    const char *why;   /* why it cannot be written now, or "" */
+    const char *progress; /* This describes a large commit, or is empty. */
+    int image_percent;    /* of one that arrives; -1: none does */
+    const char *why;      /* why it cannot be written now, or "" */
     /* Of a verification that was asked here, on all nodes; 0: none goes on. */
     uint64_t verify_pages, verify_read;
     struct {

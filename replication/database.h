@@ -30,6 +30,7 @@
 #include "replication/lease/lease_state.h"
 #include "vfs/file/checksum.h"
 #include "vfs/shared/slot_word.h"
+#include "wire/parts_message.h"
 #include "wire/session.h"
 
 /* In tokens no guest counts so far: from here on the numbers are the node's. */
@@ -46,6 +47,14 @@ static inline bool token_of_order(const struct token *t, uint64_t node,
            t->sequence >= ORDER_SEQUENCE;
 }
 
+/* Where the parts of a pending transaction are. */
+enum pending_parts {
+    PENDING_HERE,     /* They are in `entries`. */
+    PENDING_EXPECTED, /* Their file is being copied, or sought. */
+    PENDING_LOADING,  /* Their file is being verified. */
+    PENDING_MISSING   /* No node offers their file, so they are a gap. */
+};
+
 /* An accepted transaction that the local file does not have yet. */
 struct pending {
     struct list link;
@@ -54,8 +63,28 @@ struct pending {
     uint32_t db_pages, page_size;
     uint64_t written; /* The number of pages that it writes. */
     bool ordered;     /* what it replaces is kept aside */
+    /* This is zero unless the transaction has a parts file (node/large/). */
+    struct {
+        struct parts_id id;
+        uint32_t parts;
+        enum pending_parts state;
+        uint64_t since_us; /* It got that state then. */
+    } large;
     unsigned n_entries;
-    struct piece entries[]; /* parts, then the ENTRY_TXN */
+    struct piece entries[]; /* The parts, then an ENTRY_TXN that has pages. */
+};
+
+static inline bool pending_lacks_parts(const struct pending *p)
+{
+    return p->large.state != PENDING_HERE;
+}
+
+/* How far the parts of a large transaction have been copied, or applied. A job
+ * updates `done` while the loop reads it. */
+struct db_large {
+    _Atomic uint64_t done;
+    uint64_t total;
+    bool is_applying;
 };
 
 /* The file at the path, as the node last left or saw it (node/core/job.c). */
@@ -208,6 +237,7 @@ struct db_following {
 struct db_stats {
     uint64_t commits, chained_commits, conflicts, applied_count;
     uint64_t images_sent, images_received, checkpoints;
+    struct db_large large;
     uint32_t wal_frames, wal_written_back; /* when last looked at (status.c) */
     struct histogram commit_times;         /* from the proposal to the answer */
 };
@@ -307,6 +337,20 @@ static inline void db_wake(struct database *db)
 static inline void db_wake_after(struct database *db, uint64_t us)
 {
     db->env->wake_after(db->env->data, db, us);
+}
+
+/* Returns the oldest transaction that the file lacks, or NULL. */
+static inline const struct pending *pending_first(const struct database *db)
+{
+    return list_empty(&db->copy.pending)
+               ? NULL
+               : LIST_ENTRY(db->copy.pending.next, struct pending, link);
+}
+
+/* Returns true if that transaction cannot be applied yet. */
+static inline bool pending_awaits_parts(const struct database *db)
+{
+    return pending_first(db) != NULL && pending_lacks_parts(pending_first(db));
 }
 
 /* Returns true while a job has the file, and with it `apply` and `checksum`. */

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "base/payload.h"
+#include "replication/commit/large.h"
 #include "wire/epoch.h"
 #include "wire/session.h"
 
@@ -34,8 +35,6 @@ struct db_times {
     uint64_t gather_us;    /* proposals wait for a turn in their chain */
 };
 extern const struct db_times db_times_default;
-/* A proposal's parts wait for its last part for this multiple of gather_us. */
-#define GATHER_PARTS_TURNS 10u
 
 /* Unless the stamp is valid, no earlier copy of the write can be accepted. */
 enum stamp_result {
@@ -62,6 +61,9 @@ struct db_env {
     int (*propose)(void *data, unsigned group, struct payload *entry);
     /* What may wait for long, and need not do so in memory. NULL: it does. */
     void (*rest)(void *data, struct payload *entry);
+    /* A proposal of more than `large_bytes` uses this, unless it is NULL. */
+    const struct large_env *large;
+    uint64_t large_bytes;
     uint64_t (*leader)(void *data, unsigned group);
     uint64_t (*term)(void *data, unsigned group); /* groups_term */
     uint64_t (*applied)(void *data, unsigned group);

@@ -11,6 +11,7 @@
 #include "wire/features.h"
 #include "wire/pack.h"
 #include "wire/page.h"
+#include "wire/page_ranges.h"
 #include "wire/provisional.h"
 #include "wire/unpack.h"
 
@@ -21,6 +22,7 @@ enum {
     HOLDS_FIELDS = 4,
     REPLACE_HOLDER_FIELDS = 5,
     TXN_FIELDS = 12,
+    LARGE_TXN_FIELDS = 15,
     MEMBERS_FIELDS = 5,
     FEATURES_FIELDS = 3
 };
@@ -59,13 +61,25 @@ static int valid_features(uint64_t features)
     return (features & ~features_supported()) == 0 ? 0 : ERR_VERSION;
 }
 
+static bool valid_large(enum entry_kind kind, const struct entry_txn *e)
+{
+    const struct entry_large *l = &e->large;
+
+    return kind == ENTRY_TXN && e->parts == 0 && e->pages.count == 0 &&
+           e->pages.page_size != 0 && l->parts <= l->pages &&
+           l->parts <= LARGE_TXN_PARTS_MAX && l->pages <= e->db_pages &&
+           l->ranges_len <= PAGE_RANGES_BYTES_MAX &&
+           page_ranges_valid(l->ranges, l->ranges_len, e->db_pages);
+}
+
 static int valid_txn(enum entry_kind kind, const struct entry_txn *e)
 {
     static const struct token none;
     bool brings_pages = e->pages.count > 0 || e->parts > 0;
 
     if (uuid_is_none(&e->db) || e->base.txid == UINT64_MAX ||
-        e->db_pages > PAGE_NUMBER_MAX) {
+        e->db_pages > PAGE_NUMBER_MAX ||
+        (e->large.parts != 0 && !valid_large(kind, e))) {
         return ERR_CORRUPT;
     }
     if (e->parts > TXN_PARTS_MAX || e->number >= TXN_PARTS_MAX) {
@@ -93,7 +107,7 @@ static bool may_write(struct buf *out, int valid)
     return out->err == 0;
 }
 
-static void pack_head(struct buf *out, uint32_t fields, enum entry_kind kind)
+static void pack_head(struct buf *out, uint32_t fields, unsigned kind)
 {
     pack_array(out, fields);
     pack_uint(out, kind);
@@ -184,7 +198,11 @@ int entry_encode_txn(enum entry_kind kind, const struct entry_txn *e,
     if (!may_write(out, valid)) {
         return out->err;
     }
-    pack_head(out, TXN_FIELDS, kind);
+    if (e->large.parts != 0) {
+        pack_head(out, LARGE_TXN_FIELDS, ENTRY_KIND_LARGE_TXN);
+    } else {
+        pack_head(out, TXN_FIELDS, kind);
+    }
     pack_uuid(out, &e->db);
     pack_uint(out, e->base.txid);
     pack_uint(out, e->base.hash);
@@ -195,6 +213,11 @@ int entry_encode_txn(enum entry_kind kind, const struct entry_txn *e,
     pack_uint(out, e->checksum);
     pack_uint(out, e->pages.page_size);
     entry_pages_pack(&e->pages, numbers, images, out);
+    if (e->large.parts != 0) {
+        pack_uint(out, e->large.parts);
+        pack_uint(out, e->large.pages);
+        pack_bin(out, e->large.ranges, e->large.ranges_len);
+    }
     return out->err;
 }
 
@@ -285,6 +308,25 @@ static int decode_txn(struct unpack *u, enum entry_kind kind,
     return rc ? rc : valid_txn(kind, e);
 }
 
+static int decode_large_txn(struct unpack *u, uint32_t fields,
+                            struct entry_txn *e)
+{
+    struct entry_large *l = &e->large;
+    int rc =
+        fields == LARGE_TXN_FIELDS ? decode_txn(u, ENTRY_TXN, e) : ERR_CORRUPT;
+
+    if (rc != 0) {
+        return rc;
+    }
+    l->parts = (uint32_t)unpack_uint(u, LARGE_TXN_PARTS_MAX);
+    l->pages = (uint32_t)unpack_uint(u, PAGE_NUMBER_MAX);
+    l->ranges = unpack_bin(u, PAGE_RANGES_BYTES_MAX, &l->ranges_len);
+    if (u->err != 0) {
+        return u->err;
+    }
+    return l->parts != 0 && valid_large(ENTRY_TXN, e) ? 0 : ERR_CORRUPT;
+}
+
 static int decode_fields(struct unpack *u, uint32_t fields, struct entry *e)
 {
     static const uint32_t expected[] = {
@@ -361,6 +403,11 @@ static int check_kind(uint64_t kind, uint64_t version)
     return kind <= ENTRY_KIND_MAX && version == ENTRY_VERSION ? 0 : ERR_VERSION;
 }
 
+static enum entry_kind kind_in_memory(uint64_t kind)
+{
+    return kind == ENTRY_KIND_LARGE_TXN ? ENTRY_TXN : (enum entry_kind)kind;
+}
+
 int entry_decode(const void *bytes, size_t len, struct entry *e)
 {
     struct unpack u;
@@ -383,7 +430,7 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
         return rc;
     }
     memset(&read, 0, sizeof read);
-    read.kind = (enum entry_kind)kind;
+    read.kind = kind_in_memory(kind);
     if (version == ENTRY_VERSION_STAMPED) {
         read.stamp = unpack_uint(&u, EPOCH_MAX);
         if (read.stamp < EPOCH_FIRST) {
@@ -394,7 +441,8 @@ int entry_decode(const void *bytes, size_t len, struct entry *e)
                u.at - version_at == PROVISIONAL_VERSION_BYTES) {
         read.stamp = STAMP_PROVISIONAL;
     }
-    rc = decode_fields(&u, fields, &read);
+    rc = kind == ENTRY_KIND_LARGE_TXN ? decode_large_txn(&u, fields, &read.txn)
+                                      : decode_fields(&u, fields, &read);
     if (rc == 0) {
         rc = unpack_end(&u);
     }
@@ -412,5 +460,5 @@ unsigned entry_kind_of(const void *bytes, size_t len)
     unpack_init(&u, bytes, len);
     (void)unpack_array(&u);
     kind = unpack_uint(&u, ENTRY_KIND_MAX);
-    return u.err ? 0 : (unsigned)kind;
+    return u.err ? 0 : kind_in_memory(kind);
 }

@@ -49,11 +49,14 @@ enum entry_kind {
     ENTRY_NAME_RESERVATION /* a path is reserved or released; group 0 only */
 };
 
-#define ENTRY_KIND_MAX ENTRY_NAME_RESERVATION
+/* An ENTRY_TXN with `large` is stored with this kind, which 1.3.0 refuses. */
+#define ENTRY_KIND_LARGE_TXN (ENTRY_NAME_RESERVATION + 1)
+#define ENTRY_KIND_MAX ENTRY_KIND_LARGE_TXN
 
 static inline bool entry_kind_has_stamps(uint64_t kind)
 {
-    return kind == ENTRY_TXN || kind == ENTRY_CHANGE;
+    return kind == ENTRY_TXN || kind == ENTRY_KIND_LARGE_TXN ||
+           kind == ENTRY_CHANGE;
 }
 
 enum members_action {
@@ -99,6 +102,13 @@ struct entry_txn {
     uint32_t number;   /* ENTRY_PART: 0, 1, ... ; otherwise 0 */
     uint64_t checksum; /* of the whole database afterwards; 0 in a part */
     struct entry_pages pages;
+    /* A large ENTRY_TXN has no pages and no parts in the log. This describes
+     * those of its parts file. `parts` is 0 in all other entries. */
+    struct entry_large {
+        uint32_t parts, pages;
+        const uint8_t *ranges; /* It is borrowed; see wire/page_ranges.h. */
+        size_t ranges_len;
+    } large;
 };
 
 struct entry_members {

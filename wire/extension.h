@@ -18,6 +18,7 @@ enum extension_subtype : uint16_t {
     EXTENSION_WRITING = 6,   /* node/cluster/lock_delay.c */
     EXTENSION_ARCHIVE = 9,   /* wire/archived.h */
     EXTENSION_FOLLOWER_ADDRESS = 10, /* wire/follower_address.h */
+    EXTENSION_PARTS = 11,            /* wire/parts_message.h */
 };
 
 struct extension {

@@ -25,6 +25,9 @@
  * After shard 0, each other shard enables this feature in its own log. */
 #define FEATURE_TENURES (UINT64_C(1) << 26)
 
+/* The node reads large transactions, and stores their parts files. */
+#define FEATURE_PARTS_FILES (UINT64_C(1) << 27)
+
 /* The other bits of the hello's field have other meanings (wire/hello.h). */
 #define FEATURES_IN_HELLO UINT64_C(0xff8)
 

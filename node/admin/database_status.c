@@ -13,6 +13,7 @@
 #include "node/hosting/singleton_status.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/images.h"
+#include "replication/commit/proposals.h"
 #include "replication/commit/slot_kept.h"
 #include "replication/commit/staged_restore.h"
 #include "replication/lease/lease.h"
@@ -213,7 +214,7 @@ void status_describe(struct node *n, struct database *db,
     struct pane_database out;
     struct pane_copy copies[NODES_MAX];
     struct diagnosis health;
-    char why[TEXT_MAX];
+    char why[TEXT_MAX], progress[128];
 
     see_database(n, db, &out);
     health_look(db, &health);
@@ -228,5 +229,7 @@ void status_describe(struct node *n, struct database *db,
     out.may_lose = copies_may_lose(n, db, out.whole);
     database_why_locked(db, why, sizeof why);
     out.why = why;
+    large_progress(db, progress, sizeof progress);
+    out.progress = progress;
     each(arg, &out);
 }

@@ -3,7 +3,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
+#include "wire/page_ranges.h"
 
 #define FANOUT_BITS 6u
 #define FANOUT (1u << FANOUT_BITS)
@@ -107,6 +109,17 @@ void stamps_set_entry(struct stamps *s, const struct entry_pages *pages)
     }
     if (rv != ERR_NOT_FOUND) {
         stamps_lose(s);
+    }
+}
+
+void stamps_set_ranges(struct stamps *s, const uint8_t *ranges, size_t len)
+{
+    for (size_t at = 0; at < len; at += PAGE_RANGE_BYTES) {
+        uint32_t last = get_le32(ranges + at + 4);
+
+        for (uint64_t page = get_le32(ranges + at); page <= last; page++) {
+            stamps_set(s, (uint32_t)page);
+        }
     }
 }
 

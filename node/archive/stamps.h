@@ -37,6 +37,8 @@ void stamps_begin(struct stamps *s, uint64_t txid);
 void stamps_set(struct stamps *s, uint32_t page);
 /* Calls stamps_set() for all pages of a decoded entry. */
 void stamps_set_entry(struct stamps *s, const struct entry_pages *pages);
+/* The same for the valid ranges of wire/page_ranges.h. */
+void stamps_set_ranges(struct stamps *s, const uint8_t *ranges, size_t len);
 /* The pages of the newest transaction are not all known. */
 void stamps_lose(struct stamps *s);
 

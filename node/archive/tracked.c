@@ -144,6 +144,8 @@ static void stamp(struct stamps *s, const struct machine_accept *accept)
         }
     }
     stamps_set_entry(s, &accept->txn->pages);
+    stamps_set_ranges(s, accept->txn->large.ranges,
+                      accept->txn->large.ranges_len);
 }
 
 static void advance(struct tracked *t, const struct machine_db *m,

@@ -100,10 +100,8 @@ void dropped_now(struct node *n, struct database *db, bool is_logged)
         (!has_its_content(db) && !imported) || awaits_first_install(db);
     bool missed = db->m->frozen; /* No entry drops a frozen database. */
 
-    /* A database that has moved can be in use before this log has been read.
-     * The file of a large import stays, to be enrolled next. */
-    if ((!n->group[db->group].caught_up && !has_been_in_use(&db->copy)) ||
-        (import != NULL && import->recreate)) {
+    /* A database that has moved can be in use before this log has been read. */
+    if (!n->group[db->group].caught_up && !has_been_in_use(&db->copy)) {
         binding_release(n, db);
         return;
     }

@@ -36,6 +36,7 @@
 #define HERE_US_MAX 200000u
 /* A detached job keeps this much of later transactions; the rest is a gap. */
 #define BACKLOG_BYTES (256u << 20)
+#define HUGE_TEXT "a transaction has changed more than 1 GiB of pages"
 
 struct pending *changes_pending(const struct database *db, uint64_t txid)
 {
@@ -76,6 +77,25 @@ static size_t size_of(const struct pending *p)
     return bytes;
 }
 
+/* A job needs memory for each page, so such a transaction becomes a gap. */
+static bool is_huge(const struct pending *p)
+{
+    return p->large.parts != 0 && p->written * p->page_size > TXN_BYTES_MAX;
+}
+
+/* Returns true if the events of `p` can be written once its parts are here. */
+static bool must_wait_for(const struct pending *p)
+{
+    return pending_lacks_parts(p) && !is_huge(p);
+}
+
+static void skip(struct database *db, uint64_t txid, const char *why)
+{
+    changes_say_lost(db->capture, why);
+    db->capture->upto = txid;
+    db_wake(db);
+}
+
 /* Copies the pending transactions that follow those of the job, until one of
  * the limits is reached. Returns their size. */
 static size_t copy_pending(struct capture_job *j, unsigned count_max,
@@ -88,7 +108,8 @@ static size_t copy_pending(struct capture_job *j, unsigned count_max,
          l != &db->copy.pending && j->n_copies < count_max && bytes < bytes_max;
          l = l->next) {
         const struct pending *p = LIST_ENTRY(l, struct pending, link);
-        if (p->position.txid == j->from + j->n_copies + 1) {
+        if (p->position.txid == j->from + j->n_copies + 1 &&
+            !pending_lacks_parts(p) && !is_huge(p)) {
             list_push(&j->copies, &pending_copy(db, p)->link);
             j->n_copies++;
             bytes += size_of(p);
@@ -104,7 +125,8 @@ static size_t copy_proposal(struct capture_job *j)
     struct database *db = j->job.db;
     struct pending *p;
 
-    if (!proposal_waits(db) || db->proposal->base.txid != j->from) {
+    if (!proposal_waits(db) || db->proposal->base.txid != j->from ||
+        db->proposal->large != NULL) {
         return 0;
     }
     p = pending_of_proposal(db, db->proposal);
@@ -269,6 +291,8 @@ void changes_admit(struct database *db)
 {
     struct capture *c = db->capture;
     struct capture_job *j = c->job;
+    const struct pending *next;
+    uint64_t upto;
 
     if (!j->admits || db->m == NULL) {
         return;
@@ -277,8 +301,11 @@ void changes_admit(struct database *db)
         j->backlog_bytes +=
             copy_pending(j, UINT_MAX, BACKLOG_BYTES - j->backlog_bytes);
     }
-    if (c->upto < db->m->position.txid) {
-        c->upto = db->m->position.txid;
+    next = changes_pending(db, j->from + j->n_copies + 1);
+    upto = next != NULL && must_wait_for(next) ? next->position.txid - 1
+                                               : db->m->position.txid;
+    if (c->upto < upto) {
+        c->upto = upto;
     }
 }
 
@@ -336,9 +363,16 @@ static void run_here(struct node *n, struct capture_job *j)
 void changes_tell_pending(struct node *n, struct database *db)
 {
     bool beside = copy_is_busy(db);
-    struct capture_job *j = new_job(n, db, db->copy.at.position.txid, beside);
+    uint64_t from = db->copy.at.position.txid;
+    const struct pending *next = changes_pending(db, from + 1);
+    struct capture_job *j;
     size_t bytes;
 
+    if (next != NULL && is_huge(next)) {
+        skip(db, from + 1, HUGE_TEXT);
+        return;
+    }
+    j = new_job(n, db, from, beside);
     if (j == NULL) {
         return;
     }
@@ -358,13 +392,18 @@ void changes_tell_pending(struct node *n, struct database *db)
 
 void changes_tell_beside(struct node *n, struct database *db, uint64_t base)
 {
+    const struct pending *next = changes_pending(db, base + 1);
     struct capture_job *j;
 
-    if (changes_pending(db, base + 1) == NULL) {
-        changes_say_lost(db->capture,
-                         "the log was compacted past a commit that was in "
-                         "progress when the node stopped");
-        db->capture->upto = base + 1;
+    if (next != NULL && must_wait_for(next) && db->copy.located) {
+        return;
+    }
+    if (next == NULL || pending_lacks_parts(next) || is_huge(next)) {
+        skip(db, base + 1,
+             next != NULL && is_huge(next)
+                 ? HUGE_TEXT
+                 : "the node no longer has a commit that was in progress when "
+                   "it stopped");
         return;
     }
     j = new_job(n, db, base, true);

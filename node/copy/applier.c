@@ -73,8 +73,8 @@ static void run_batch(struct job *job)
         FAILPOINT("file.aside");
     }
     if (job->rv == 0) {
-        job->rv =
-            batch_apply(db->apply, &db->checksum, &b->pending, &b->damaged);
+        job->rv = batch_apply(db->apply, &db->checksum, &b->pending,
+                              &db->stats.large.done, &b->damaged);
     }
 }
 
@@ -112,6 +112,7 @@ static void batch_done(struct job *job)
     struct batch_job *b = LIST_ENTRY(job, struct batch_job, job);
     struct database *db = job->db;
 
+    db->stats.large = (struct db_large){0};
     if (job->rv != 0) {
         batch_failed(b);
         free(b);
@@ -134,32 +135,37 @@ static void batch_done(struct job *job)
  * database end with a gap event instead. */
 static bool may_append(struct database *db)
 {
-    const struct list *first = list_first(&db->copy.pending);
+    const struct pending *first = pending_first(db);
 
-    return first != NULL &&
+    return first != NULL && !pending_lacks_parts(first) &&
            (copy_is_dropped(&db->copy) ||
-            proposal_may_show(
-                db, LIST_ENTRY(first, struct pending, link)->position.txid));
+            proposal_may_show(db, first->position.txid));
 }
 
 bool applier_can_append(const struct database *db)
 {
     const struct copy *c = &db->copy;
-    const struct list *first = list_first(&c->pending);
+    const struct pending *first = pending_first(db);
 
     return c->state == DB_READY && c->located && !c->stale &&
-           db->apply != NULL && first != NULL &&
-           LIST_ENTRY(first, struct pending, link)->position.txid ==
-               c->at.position.txid + 1;
+           db->apply != NULL && first != NULL && !pending_lacks_parts(first) &&
+           first->position.txid == c->at.position.txid + 1;
 }
 
-/* One that puts another content in place is alone. */
+/* An import or a large transaction has a job of its own. */
+static bool is_solitary(const struct list *l)
+{
+    return is_ordered(l) ||
+           LIST_ENTRY(l, struct pending, link)->large.parts != 0;
+}
+
 static bool may_come_along(const struct batch_job *b, struct database *db)
 {
     const struct list *l = list_first(&db->copy.pending);
 
-    return may_append(db) && (list_empty(&b->pending) ||
-                              (!is_ordered(b->pending.next) && !is_ordered(l)));
+    return may_append(db) &&
+           (list_empty(&b->pending) ||
+            (!is_solitary(b->pending.next) && !is_solitary(l)));
 }
 
 void applier_append(struct node *n, struct database *db)
@@ -173,6 +179,9 @@ void applier_append(struct node *n, struct database *db)
     ASSERT(LIST_ENTRY(db->copy.pending.next, struct pending, link)
                ->position.txid == db->copy.at.position.txid + 1);
     list_init(&b->pending);
+    db->stats.large =
+        (struct db_large){.total = pending_first(db)->large.parts};
+    db->stats.large.is_applying = db->stats.large.total != 0;
     if (db->apply == NULL && db->m != NULL) {
         b->access = machine_access(db->m);
     }
@@ -224,7 +233,8 @@ static bool must_append(const struct database *db)
     const struct proposal *p = db->proposal;
     const struct list *last = db->copy.pending.prev;
 
-    if (list_empty(&db->copy.pending) || file_position_behind(db)) {
+    if (list_empty(&db->copy.pending) || file_position_behind(db) ||
+        pending_awaits_parts(db)) {
         return false;
     }
     return p == NULL || !p->accepted ||

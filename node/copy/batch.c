@@ -1,7 +1,8 @@
 /* All images and changes are sorted by page, then by age. A page begins with
  * the last image that is whole, or with what the file has, and the changes
  * after it are laid upon that: whatever the transactions were, each page is
- * written once. */
+ * written once. A large transaction is alone, and its pages ascend, so its
+ * parts are merged one at a time. */
 #include "node/copy/batch.h"
 
 #include <errno.h>
@@ -22,6 +23,7 @@ struct merge {
     /* The page as the file has it. */
     int (*before)(void *data, uint32_t number, uint8_t *image);
     int (*page)(void *data, uint32_t number, const uint8_t *image);
+    _Atomic uint64_t *parts_done; /* It counts large parts, or is NULL. */
     bool partial; /* A page is skipped if `before` returns ERR_NOT_FOUND. */
 };
 
@@ -47,39 +49,71 @@ static void let_rest(const struct list *pending)
     for (const struct list *l = pending->next; l != pending; l = l->next) {
         const struct pending *p = LIST_ENTRY(l, struct pending, link);
         for (unsigned i = 0; i < p->n_entries; i++) {
-            payload_idle(p->entries[i].in);
+            piece_idle(p->entries[i]);
         }
     }
 }
 
-static int merge_all(struct merge *m, const struct list *pending)
+/* `pending` has the entries of `v`, unless it is NULL. */
+static int merge_versions(struct merge *m, const struct versions *v,
+                          const struct list *pending)
 {
-    struct versions v = {.page_size = newest(pending)->page_size};
     uint32_t first = 0;
-    int rv = gather(&v, pending);
+    int rv = 0;
 
-    m->db_pages = newest(pending)->db_pages;
-    m->image = malloc(v.page_size);
-    if (m->image == NULL) {
-        rv = -ENOMEM;
-    }
-    while (rv == 0 && first < v.count &&
-           v.list[first].page.number <= m->db_pages) {
-        uint32_t number = v.list[first].page.number, end = first + 1;
-        while (end < v.count && v.list[end].page.number == number) {
+    while (rv == 0 && first < v->count &&
+           v->list[first].page.number <= m->db_pages) {
+        uint32_t number = v->list[first].page.number, end = first + 1;
+        while (end < v->count && v->list[end].page.number == number) {
             end++;
         }
-        rv = versions_unpack(&v, v.list + first, end - first, m->before,
+        rv = versions_unpack(v, v->list + first, end - first, m->before,
                              m->data, m->image);
         if (rv == 0) {
             rv = m->page(m->data, number, m->image);
         } else if (rv == ERR_NOT_FOUND && m->partial) {
             rv = 0;
         }
-        if (first / REST_PAGES != end / REST_PAGES) {
+        if (pending != NULL && first / REST_PAGES != end / REST_PAGES) {
             let_rest(pending);
         }
         first = end;
+    }
+    return rv;
+}
+
+static int merge_large(struct merge *m, struct versions *v,
+                       const struct pending *p)
+{
+    int rv = 0;
+
+    for (unsigned i = 0; rv == 0 && i < p->n_entries; i++) {
+        v->count = 0;
+        rv = versions_add_entry(v, p->entries[i], p->db_pages);
+        rv = rv != 0 ? rv : merge_versions(m, v, NULL);
+        piece_idle(p->entries[i]);
+        if (m->parts_done != NULL) {
+            *m->parts_done = i + 1;
+        }
+    }
+    return rv;
+}
+
+static int merge_all(struct merge *m, const struct list *pending)
+{
+    const struct pending *last = newest(pending);
+    struct versions v = {.page_size = last->page_size};
+    int rv;
+
+    m->db_pages = last->db_pages;
+    m->image = malloc(v.page_size);
+    if (m->image == NULL) {
+        rv = -ENOMEM;
+    } else if (last->large.parts != 0 && pending->next == &last->link) {
+        rv = merge_large(m, &v, last);
+    } else {
+        rv = gather(&v, pending);
+        rv = rv != 0 ? rv : merge_versions(m, &v, pending);
     }
     free(m->image);
     versions_close(&v);
@@ -180,12 +214,16 @@ static int keep_hashes(struct checksum *sum, const struct changes *c,
 }
 
 int batch_apply(struct apply *a, struct checksum *checksum,
-                const struct list *pending, uint32_t *damaged)
+                const struct list *pending, _Atomic uint64_t *parts_done,
+                uint32_t *damaged)
 {
     const struct pending *last = newest(pending);
     struct changes c = {
         .apply = a, .checksum = checksum, .page_size = last->page_size};
-    struct merge m = {.data = &c, .before = page_of_file, .page = on_page};
+    struct merge m = {.data = &c,
+                      .before = page_of_file,
+                      .page = on_page,
+                      .parts_done = parts_done};
     struct wal_state state;
     int rv;
 

@@ -17,9 +17,10 @@
  * verified before anything is published: ERR_MISMATCH leaves the file as it
  * was. So it does when a page that changes are upon is not what `checksum`
  * says; its number is in *damaged then, otherwise 0. `checksum` follows on
- * success. */
+ * success. *parts_done follows a large transaction, unless it is NULL. */
 int batch_apply(struct apply *a, struct checksum *checksum,
-                const struct list *pending, uint32_t *damaged);
+                const struct list *pending, _Atomic uint64_t *parts_done,
+                uint32_t *damaged);
 
 /* The first transactions of a database that has no file yet: written as a
  * new file at `path`. -EEXIST: somebody has put a database there. */

@@ -305,7 +305,7 @@ static bool is_in_long_job(const struct database *db)
 
 static bool is_occupied(const struct database *db)
 {
-    return !is_complete(db) || is_in_long_job(db);
+    return !is_complete(db) || is_in_long_job(db) || pending_awaits_parts(db);
 }
 
 static bool can_spare(const struct node *n, const struct database *db,
@@ -365,6 +365,13 @@ static void give_up_waiting(struct node *n, struct database *db)
     }
 }
 
+/* A large transaction takes long on a healthy node too. */
+static bool is_at_work(const struct database *db)
+{
+    return db->copy.blocked == BLOCKED_NONE &&
+           (copy_is_busy(db) || pending_awaits_parts(db));
+}
+
 /* If no other file has the entries, this node may be the last that has them. So
  * the log grows, and the node stops before the memory of its host is used
  * up. */
@@ -374,6 +381,7 @@ static void complain(struct node *n, struct database *db)
     char why[PATH_MAX + 256], what[64] = "free some space on its disk";
 
     if (db->copy.state != DB_READY || list_empty(&db->copy.pending) ||
+        (is_at_work(db) && groups_log_bytes(n->groups) < STOP_LOG_BYTES) ||
         now(db) - db->forgetting.since_us < PATIENCE_US ||
         !log_once_per(&db->forgetting.wait_log, now(db), PATIENCE_US)) {
         return;
@@ -446,7 +454,9 @@ static void finish_group(struct node *n, unsigned group)
         return;
     }
     for (struct list *l = all->next; l != all; l = l->next) {
-        redundancy_compacting(n, group, LIST_ENTRY(l, struct machine_db, link));
+        struct machine_db *m = LIST_ENTRY(l, struct machine_db, link);
+
+        redundancy_forget(n, group, m, m->filed.wanted);
     }
     reports_mark_all(n, group);
     n->group[group].forgetting = false;

@@ -172,7 +172,7 @@ bool redundancy_bound_passed(const struct node *n)
 uint64_t redundancy_sync_target(const struct node *n, unsigned group,
                                 const struct machine_db *m)
 {
-    uint64_t txid = 0;
+    uint64_t txid = m->filed.large; /* Its parts files wait for that. */
 
     for (unsigned i = 0; i < n->n_members; i++) {
         struct durable d = durable_of(n, group, m, n->members[i].id);
@@ -229,15 +229,22 @@ static void set_single_copy(struct node *n, unsigned group,
     }
 }
 
-void redundancy_compacting(struct node *n, unsigned group, struct machine_db *m)
+void redundancy_forget(struct node *n, unsigned group, struct machine_db *m,
+                       uint64_t txid)
 {
-    if (m->filed.wanted > m->filed.txid) {
-        m->filed.txid = m->filed.wanted;
-        if (count(n, group, m, m->filed.txid).have < 2) {
+    if (txid > m->filed.txid) {
+        m->filed.txid = txid;
+        reports_mark(n, group, &m->uuid);
+        if (count(n, group, m, txid).have < 2) {
             m->filed.overflowed = true;
             set_single_copy(n, group, m, true);
         }
     }
+}
+
+void redundancy_large_accepted(struct machine_db *m)
+{
+    m->filed.large = m->position.txid;
 }
 
 void redundancy_adopted(struct node *n, unsigned group, struct machine_db *m)
@@ -335,7 +342,7 @@ unsigned redundancy_single_copies(const struct node *n, char *why, size_t size)
 static bool is_only_on(const struct node *n, unsigned group,
                        const struct machine_db *m, uint64_t id, uint64_t *first)
 {
-    uint64_t txid = horizon(n, group, m), best = 0;
+    uint64_t txid = larger(horizon(n, group, m), m->filed.large), best = 0;
 
     if (!needs_a_file(m, txid) ||
         durable_of(n, group, m, id).state == DURABLE_NOT_HOSTED) {

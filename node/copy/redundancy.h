@@ -39,10 +39,14 @@ bool redundancy_bound_passed(const struct node *n);
  * has them, this reports the database as on one disk. */
 void redundancy_adopted(struct node *n, unsigned group, struct machine_db *m);
 
-/* Records that the log drops everything up to m->filed.wanted. If that leaves
- * the database on one disk, this is reported before the function returns. */
-void redundancy_compacting(struct node *n, unsigned group,
-                           struct machine_db *m);
+/* Records that this node drops transaction `txid` from its log, or deletes its
+ * parts file. If that leaves the database on one disk, this is reported before
+ * the function returns. */
+void redundancy_forget(struct node *n, unsigned group, struct machine_db *m,
+                       uint64_t txid);
+
+/* The last transaction of `m` is large, so the log alone cannot rebuild it. */
+void redundancy_large_accepted(struct machine_db *m);
 
 /* Returns the highest txid that a member needs the local file to sync. */
 uint64_t redundancy_sync_target(const struct node *n, unsigned group,

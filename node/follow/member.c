@@ -287,7 +287,7 @@ void followers_accepted(struct node *n, const struct machine_db *db,
     if (is_flowing(t)) {
         size_t bytes = commit_bytes(a);
 
-        if (bytes <= m->commit_bytes_max &&
+        if (bytes <= m->commit_bytes_max && a->txn->large.parts == 0 &&
             follower_queue_has_space(m->queue, bytes)) {
             push_commit(m, db, a);
         } else {

@@ -1,12 +1,10 @@
-/* The node first saves its file and installs the content. It then either
- *
- *   - proposes all pages as one transaction, until one attempt is accepted, or
- *   - drops the database and enrolls the file, which the other nodes then
- * fetch.
+/* The node first saves its file and installs the content. It then proposes all
+ * pages as one transaction, until one attempt is accepted. If the cluster does
+ * not know the name, it enrolls the file instead.
  *
  * Until then the file is no version of the database, whatever its checksum is
  * (copy.import). Programs cannot write it, and other nodes do not get it. The
- * other nodes save their old content in both cases. */
+ * other nodes save their old content. */
 #include "node/import/pending.h"
 
 #include <errno.h>
@@ -23,13 +21,14 @@
 #include "import/import_source.h"
 #include "node/copy/applier.h"
 #include "node/copy/member_file.h"
-#include "node/core/catalog_change.h"
+#include "node/core/features.h"
 #include "node/core/job.h"
 #include "node/import/transaction.h"
 #include "replication/fsm/state_machine.h"
 #include "replication/lease/lease.h"
 #include "vfs/file/image/image.h"
 #include "vfs/shared/managed.h"
+#include "wire/features.h"
 
 /* After this many installs, another program must be writing to the file. */
 #define INSTALLS_MAX 3u
@@ -286,8 +285,6 @@ struct import_facts import_facts_of(const struct database *db)
     return (struct import_facts){
         .attempt = last_attempt(db),
         .enrolled = has_enrolled(db),
-        .renamed = db->m != NULL && strcmp(db->m->name, db->name) != 0,
-        .recreate = o->recreate,
         .first = o->first,
         .installed = is_installed(db),
         .contended = o->installed == INSTALLS_MAX,
@@ -296,7 +293,6 @@ struct import_facts import_facts_of(const struct database *db)
         .in_flight = db->proposal != NULL || !chain_is_idle(db)};
 }
 
-/* A drop that meets a newer commit is rejected, so it needs the lease too. */
 static bool begin_attempt(struct node *n, struct database *db)
 {
     if ((db->import->needs_pause && !n->pause_singletons(n, db)) ||
@@ -309,13 +305,21 @@ static bool begin_attempt(struct node *n, struct database *db)
     return true;
 }
 
-void import_drop(struct node *n, struct database *db)
+/* Returns true if the import must wait, because it does not fit into the log.
+ */
+static bool awaits_upgrade(const struct node *n, const struct database *db)
 {
-    struct entry_change e = catalog_change_of(CHANGE_REPLACE, db->m);
+    const struct pending_import *o = db->import;
 
-    if (begin_attempt(n, db)) {
-        (void)catalog_propose(n, db->group, &e);
+    if ((uint64_t)o->pages * o->page_size <= TXN_BYTES_MAX ||
+        features_enabled(n, FEATURE_PARTS_FILES)) {
+        return false;
     }
+    log_warn("order_waits",
+             "db=%s why=\"an import above 1 GiB begins when all nodes have "
+             "been upgraded\"",
+             db->name);
+    return true;
 }
 
 static int add_page(void *transaction, uint32_t number, const uint8_t *image)
@@ -349,7 +353,7 @@ void import_propose(struct node *n, struct database *db)
     struct pending_import *o = db->import;
     struct token token = {.node = n->env.node_id, .start = o->number};
 
-    if (!begin_attempt(n, db)) {
+    if (!begin_attempt(n, db) || awaits_upgrade(n, db)) {
         return;
     }
     o->tried++;
@@ -365,5 +369,5 @@ void import_propose(struct node *n, struct database *db)
     o->outrun = false;
     FAILPOINT("order.tried");
     token.sequence = ORDER_SEQUENCE + o->tried;
-    transaction_start(n, db, &source, &token, o->page_size);
+    transaction_start(n, db, &source, &token, o->page_size, o->pages);
 }

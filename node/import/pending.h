@@ -32,9 +32,6 @@ struct pending_import {
     uint64_t tried;       /* This many transactions have been attempted. */
     struct position base; /* The last attempt had this base. */
     bool first; /* The import applies only while the database is empty. */
-    /* The content is too large for one transaction. The node drops the database
-     * and enrolls the file instead. */
-    bool recreate;
 
     /* The remaining fields are not stored. */
     /* This counts the installs of the content at the path. */
@@ -97,7 +94,6 @@ void import_choose_id(const struct database *db, struct uuid *id);
 /* These carry out the ACTION_IMPORT_* of the plan. */
 void import_install(struct node *n, struct database *db);
 void import_propose(struct node *n, struct database *db);
-void import_drop(struct node *n, struct database *db);
 void import_end(struct node *n, struct database *db,
                 enum import_outcome outcome);
 

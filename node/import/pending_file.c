@@ -26,11 +26,6 @@ char *import_path(const char *directory, const char *name, const char *suffix,
     return out;
 }
 
-static bool is_too_large(const struct pending_import *o)
-{
-    return (uint64_t)o->pages * o->page_size > TXN_BYTES_MAX;
-}
-
 struct parser {
     struct pending_import import;
     unsigned lines;
@@ -53,7 +48,6 @@ static bool parse_line(void *arg, const char *line)
                       &o->base.txid, &o->base.hash) == 3;
     default:
         o->first |= strcmp(line, "first") == 0;
-        o->recreate |= strcmp(line, "recreate") == 0;
         return true;
     }
 }
@@ -67,8 +61,7 @@ int import_read(const char *directory, const char *name,
 
     import_path(directory, name, "", path);
     rv = state_file_read(path, parse_line, &p);
-    if (rv != 0 || p.lines < 3 ||
-        (is_too_large(&p.import) && !p.import.recreate)) {
+    if (rv != 0 || p.lines < 3) {
         return rv != 0 ? rv : ERR_CORRUPT;
     }
     *o = p.import;
@@ -88,10 +81,9 @@ int import_write(const char *directory, const char *name,
     }
     fprintf(f,
             "order %016" PRIx64 "\ncontent %" PRIu32 " %" PRIu32 " %016" PRIx64
-            "\ntried %" PRIu64 " %" PRIu64 " %016" PRIx64 "\n%s%s",
+            "\ntried %" PRIu64 " %" PRIu64 " %016" PRIx64 "\n%s",
             o->number, o->page_size, o->pages, o->checksum, o->tried,
-            o->base.txid, o->base.hash, o->first ? "first\n" : "",
-            o->recreate ? "recreate\n" : "");
+            o->base.txid, o->base.hash, o->first ? "first\n" : "");
     FAILPOINT("file.order");
     return new_file_end(f, path);
 }
@@ -149,7 +141,6 @@ int import_draft(const char *directory, const char *name,
     }
     *o = (struct pending_import){.page_size = content.page_size,
                                  .pages = content.pages};
-    o->recreate = is_too_large(o);
     return rv;
 }
 
@@ -165,8 +156,7 @@ static int finish_draft(const char *path, const struct pending_import *o)
         return -errno;
     }
     rv = transaction_read_page(fd, sizeof header, 1, header);
-    if (rv == 0 && !o->first && !o->recreate &&
-        !db_header_is_encrypted(header)) {
+    if (rv == 0 && !o->first && !db_header_is_encrypted(header)) {
         put_be32(header + DB_SCHEMA_AT, (uint32_t)o->number >> 2);
         rv = pwrite(fd, header, sizeof header, 0) < 0 ? -errno : 0;
     }

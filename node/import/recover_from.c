@@ -161,15 +161,9 @@ static void explain(const struct source *s)
         "When this node runs and has a majority, FILE as it is now replaces "
         "the content of\n%s on all nodes. This includes everything that "
         "programs write until then.\nNo singleton is stopped, so first stop "
-        "programs that keep rows in memory.\n%s\n\n",
-        s->name,
-        s->import.recreate
-            ? "FILE is larger than 1 GiB, so the database is dropped and "
-              "created "
-              "again, and\nprograms must reopen it. This node saves its old "
-              "content as\n"
-              "PATH.before-marmot-TIME, and the others as PATH.dropped-TIME."
-            : "Each node saves its old content as PATH.before-marmot-TIME.");
+        "programs that keep rows in memory.\n"
+        "Each node saves its old content as PATH.before-marmot-TIME.\n\n",
+        s->name);
     if (import_read(g->raft_path, s->name, &before) != ERR_NOT_FOUND) {
         printf(
             "An earlier import is still pending on this node, and this one "

@@ -238,7 +238,7 @@ void staging_continue(struct node *n, struct database *db)
     if (slot_is_free(db)) {
         r->token.sequence++;
         r->base = db->m->position;
-        transaction_start(n, db, &source, &r->token, r->page_size);
+        transaction_start(n, db, &source, &r->token, r->page_size, 0);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "base/out_of_memory.h"
 #include "replication/commit/proposals.h"
 #include "wire/entry.h"
+#include "wire/page_ranges.h"
 
 /* An entry must fit into one packet, beside the Raft message around it. */
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
@@ -30,14 +31,15 @@ static int add_entry(struct transaction *t, const struct page_run *runs,
     struct buf out;
     int rv;
 
-    p->entries =
-        must_grow(p->entries, (p->n_entries + 1) * sizeof(struct payload *));
     p->db_pages = pages;
     buf_init(&out, ENTRY_BYTES_MAX);
     rv = entry_encode_txn(pages == 0 ? ENTRY_PART : ENTRY_TXN, &e, t->numbers,
                           t->images, &out);
-    if (rv == 0) {
-        p->entries[p->n_entries++] = payload_take(&out);
+    if (rv == 0 && p->large != NULL) {
+        rv = p->large_env->write(p->large, piece_of(out.data, out.len));
+        p->large_parts++;
+    } else if (rv == 0) {
+        proposal_add_entry(p, payload_take(&out));
     }
     buf_close(&out);
     t->count = 0;
@@ -56,9 +58,25 @@ int transaction_add_page(struct transaction *t, uint32_t number,
     return rv;
 }
 
+static int end_large(struct transaction *t, uint32_t pages, uint64_t checksum)
+{
+    struct buf ranges;
+    int rv = add_entry(t, NULL, t->count, 0, 0);
+
+    t->proposal->db_pages = pages;
+    buf_init(&ranges, PAGE_RANGE_BYTES);
+    (void)page_ranges_add(&ranges, 1, pages);
+    rv = rv != 0 ? rv
+                 : proposal_end_large(t->proposal, &t->db, checksum, &ranges);
+    buf_close(&ranges);
+    return rv;
+}
+
 int transaction_end(struct transaction *t, uint32_t pages, uint64_t checksum)
 {
-    return add_entry(t, NULL, t->count, pages, checksum);
+    return t->proposal->large != NULL
+               ? end_large(t, pages, checksum)
+               : add_entry(t, NULL, t->count, pages, checksum);
 }
 
 int transaction_end_with_runs(struct transaction *t,
@@ -99,7 +117,8 @@ static void fill_done(struct job *job)
 
 void transaction_start(struct node *n, struct database *db,
                        const struct transaction_source *source,
-                       const struct token *token, uint32_t page_size)
+                       const struct token *token, uint32_t page_size,
+                       uint32_t all_pages)
 {
     struct transaction *t = must_alloc(sizeof *t);
 
@@ -110,6 +129,9 @@ void transaction_start(struct node *n, struct database *db,
     t->proposal->base = db->m->position;
     t->proposal->token = *token;
     t->proposal->page_size = page_size;
+    if ((uint64_t)all_pages * page_size > n->env.large_bytes) {
+        (void)proposal_begin_large(db, t->proposal);
+    }
     job_start(n, db, &t->job, run_fill, fill_done);
 }
 

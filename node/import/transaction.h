@@ -30,10 +30,13 @@ struct transaction {
     uint32_t count;
 };
 
-/* The transaction is based on the current position of the database. */
+/* The transaction is based on the current position of the database. If it
+ * writes all pages, `all_pages` is their number, which may be of any size.
+ * Otherwise it is 0, and the transaction must fit into the log. */
 void transaction_start(struct node *n, struct database *db,
                        const struct transaction_source *source,
-                       const struct token *token, uint32_t page_size);
+                       const struct token *token, uint32_t page_size,
+                       uint32_t all_pages);
 
 /* These three are for `fill`, and return 0 or a negative error. A transaction
  * has either pages or runs to copy. `pages` and `checksum` describe the whole

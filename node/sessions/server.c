@@ -24,6 +24,7 @@
 #include "node/sessions/freshness.h"
 #include "node/sessions/program.h"
 #include "node/sessions/server_internal.h"
+#include "replication/commit/proposals.h"
 #include "replication/commit/slot.h"
 #include "replication/commit/slot_kept.h"
 
@@ -182,6 +183,8 @@ void server_drop(struct session *s, const char *why)
     conn_close(conn_of(s));
 }
 
+static void resume_reading(struct session *s);
+
 void server_step(struct database *db)
 {
     struct server *server = db->server;
@@ -206,6 +209,7 @@ void server_step(struct database *db)
         struct session *s = LIST_ENTRY(l, struct session, link);
         bool reached;
         next = l->next; /* a broken socket takes the session out */
+        resume_reading(s);
         if (request_answer_checkpoint(s)) {
             continue;
         }
@@ -344,6 +348,18 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
                            "library and node are of different versions");
         }
         conn_close(c);
+    } else if (!c->closing && proposal_is_backlogged(&c->session)) {
+        c->is_paused = true;
+        (void)uv_read_stop(stream);
+    }
+}
+
+static void resume_reading(struct session *s)
+{
+    if (conn_of(s)->is_paused && !proposal_is_backlogged(s)) {
+        conn_of(s)->is_paused = false;
+        (void)uv_read_start((uv_stream_t *)&conn_of(s)->pipe, on_alloc,
+                            on_read);
     }
 }
 

@@ -55,6 +55,7 @@ struct conn {
     bool awaits_checkpoint; /* It waits for this writeback_request(): */
     uint32_t checkpoint;
     bool supervises;       /* It was admitted as a supervisor or a mirror. */
+    bool is_paused;        /* It is not read until the disk has caught up. */
     bool has_chain_memory; /* It was sent the database's chain buffer. */
 };
 

@@ -385,12 +385,11 @@ static bool is_ours(const struct database *db, uint64_t peer, uint64_t id)
 /* Everything accepted after the image must be in db->copy.pending. */
 static bool new_enough(const struct database *db, uint64_t txid)
 {
-    const struct list *first = list_first(&db->copy.pending);
+    const struct pending *first = pending_first(db);
 
     return first == NULL
                ? txid >= db->m->position.txid
-               : txid + 1 >=
-                     LIST_ENTRY(first, struct pending, link)->position.txid;
+               : txid + !pending_lacks_parts(first) >= first->position.txid;
 }
 
 static void begin_pass(struct image_fetch *f)

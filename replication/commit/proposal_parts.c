@@ -15,6 +15,7 @@
 #include "vfs/shared/db_header.h"
 #include "wire/entry.h"
 #include "wire/page.h"
+#include "wire/page_ranges.h"
 
 #define ENTRY_BYTES_MAX (PACKET_BYTES_MAX - 4096u)
 
@@ -78,7 +79,7 @@ static int add_pages(struct proposal *p, const struct session_propose *m)
         p->hashes[p->n_pages++] = page_hash(number, image, m->page_size);
     }
     p->raw_bytes += (uint64_t)m->count * m->page_size;
-    return p->raw_bytes > TXN_BYTES_MAX ? ERR_TOO_BIG : 0;
+    return p->large == NULL && p->raw_bytes > TXN_BYTES_MAX ? ERR_TOO_BIG : 0;
 }
 
 /* What a page was before, if that is what all other nodes have. If it is not,
@@ -111,9 +112,25 @@ static bool page_before(void *data, uint32_t number, uint8_t *image)
     return false;
 }
 
+/* Moves the parts to a parts file once they are too many for the log. */
+static void grow_large(struct database *db, struct proposal *p)
+{
+    if ((p->entry_bytes <= db->env->large_bytes &&
+         p->n_entries < LARGE_TXN_PARTS) ||
+        !proposal_begin_large(db, p)) {
+        return;
+    }
+    for (uint32_t i = 0; i < p->n_entries; i++) {
+        p->large_env->append(p->large, p->entries[i]);
+    }
+    p->large_parts = p->n_entries;
+    p->n_entries = 0;
+}
+
 static int add_entry(struct database *db, struct proposal *p,
                      const struct session_propose *m)
 {
+    bool is_final = m->last && p->large == NULL;
     struct entry_before before = {
         .get = page_before,
         .data = p,
@@ -125,14 +142,13 @@ static int add_entry(struct database *db, struct proposal *p,
         .token = p->token,
         .pages = {
             .page_size = m->page_size, .count = m->count, .before = &before}};
-    struct payload **entries;
     struct buf out;
     int rv;
 
     if (p->n_entries > TXN_PARTS_MAX) {
         return ERR_TOO_BIG;
     }
-    if (m->last) {
+    if (is_final) {
         e.db_pages = m->db_pages;
         e.parts = p->n_entries;
         e.checksum = chain_checksum(db, p, m->db_pages);
@@ -141,24 +157,35 @@ static int add_entry(struct database *db, struct proposal *p,
     } else {
         e.number = p->n_entries;
     }
-    entries = realloc(p->entries, (p->n_entries + 1) * sizeof *entries);
-    if (entries == NULL) {
-        return -ENOMEM;
-    }
-    p->entries = entries;
     buf_init(&out, ENTRY_BYTES_MAX);
-    rv = entry_encode_txn(m->last ? ENTRY_TXN : ENTRY_PART, &e,
+    rv = entry_encode_txn(is_final ? ENTRY_TXN : ENTRY_PART, &e,
                           p->numbers + p->n_pages - m->count, m->images, &out);
     if (rv != 0) {
         buf_close(&out);
-        return rv;
+    } else if (p->large != NULL) {
+        p->large_env->append(p->large, payload_take(&out));
+        p->large_parts++;
+    } else {
+        proposal_add_entry(p, payload_take(&out));
+        if (db->env->rest != NULL) {
+            db->env->rest(db->env->data, p->entries[p->n_entries - 1]);
+        }
     }
-    entries[p->n_entries] = payload_take(&out);
-    if (db->env->rest != NULL) {
-        db->env->rest(db->env->data, entries[p->n_entries]);
-    }
-    p->n_entries++;
-    return 0;
+    return rv;
+}
+
+static int end_large(struct database *db, struct proposal *p, uint32_t db_pages)
+{
+    struct buf ranges;
+    int rv;
+
+    p->db_pages = db_pages;
+    buf_init(&ranges, PAGE_RANGES_BYTES_MAX);
+    (void)page_ranges_encode(p->numbers, p->n_pages, &ranges);
+    rv = proposal_end_large(p, &db->m->uuid, chain_checksum(db, p, db_pages),
+                            &ranges);
+    buf_close(&ranges);
+    return rv;
 }
 
 static uint8_t reason_of(int rv)
@@ -194,7 +221,7 @@ static bool may_lead(struct proposal *p, const struct session_propose *m)
 {
     const struct database *db = p->session->db;
 
-    return programs_connected(db, 2) && p->n_entries == 1 &&
+    return programs_connected(db, 2) && p->n_entries == 1 && p->large == NULL &&
            slot_chains(db->slot, db->env->start) && keeps_schema(p, m);
 }
 
@@ -203,8 +230,13 @@ static int add_piece(struct proposal *p, const struct session_propose *m)
     struct database *db = p->session->db;
     int rv = add_pages(p, m);
 
-    if (rv == 0) {
+    if (rv == 0 && (m->count > 0 || p->large == NULL)) {
         rv = add_entry(db, p, m);
+    }
+    if (rv == 0 && m->last && p->large != NULL) {
+        rv = end_large(db, p, m->db_pages);
+    } else if (rv == 0 && !m->last && p->large == NULL) {
+        grow_large(db, p);
     }
     if (rv == 0 && p->on_damage) {
         rv = ERR_BUSY;
@@ -216,7 +248,7 @@ static int add_piece(struct proposal *p, const struct session_propose *m)
     }
     if (rv == 0 && m->last) {
         p->db_pages = m->db_pages;
-        p->complete = true;
+        proposal_complete(db, p);
         if (db->chain.direct.receiving || may_lead(p, m)) {
             chain_extend(db, p, m);
         }
@@ -270,7 +302,8 @@ static int take_part(struct proposal *p, const struct session_propose *m)
 static const char *text_of(uint8_t reason)
 {
     return reason == REASON_FULL
-               ? "the transaction is too large; the limit is 1 GiB of pages"
+               ? "the transaction is too large. The limit is 1 GiB of pages "
+                 "until all nodes have been upgraded"
            : reason == REASON_BUSY
                ? "another transaction came first, or a page is repaired"
                : "the transaction is malformed";
@@ -366,7 +399,7 @@ void proposal_part(struct session *s, const struct session_propose *m)
 
 void proposal_submit(struct database *db, struct proposal *p)
 {
-    p->complete = true;
     p->since_us = db_now(db);
+    proposal_complete(db, p);
     db->proposal = p;
 }

@@ -6,15 +6,18 @@
  * the next one waits while:
  *
  * - the shard has no leader;
+ * - its program has not sent all pages;
  * - it has parts, and the state machine has not reached its base position;
- * - its own last part, or the next writer of its chain, may arrive in time to
- *   share the sync; or
+ * - it is large, and no majority has its parts file (node/large/large.h);
+ * - the next writer of its chain may arrive in time to share the sync; or
  * - it is a singleton's, and lacks its epoch stamp or its mirrored files.
  *
  * Parts are sent only about a second ahead of the log, at the rate so far.
  * Parts that wait for the log delay other large transactions, and are lost if
  * the leader changes. After such a change, or a timeout without progress, a
  * proposal and its successors are sent again, except for the staged parts. */
+#include <sys/param.h>
+
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/hash_table.h"
@@ -25,6 +28,8 @@
 #define AHEAD_BYTES_MIN ((size_t)PART_BYTES_MAX)
 #define AHEAD_BYTES_MAX ((size_t)8 * PART_BYTES_MAX)
 #define AHEAD_US 1000000u
+/* A node writes no more than this between two signs of progress. */
+#define SYNC_BYTES_MAX (128u << 20)
 #define LOOK_AGAIN_US 2000u
 #define STAMP_AGAIN_US 5000u
 /* Other writers learn of a wait for files once it has lasted this long. */
@@ -102,12 +107,13 @@ static bool send_all(struct database *db, struct proposal *p, uint32_t staged)
 
     ASSERT(!p->accepted && !p->bad);
     FAILPOINT_IF(!p->sent, "node.proposal");
+    FAILPOINT_IF(!p->sent && staged > 0, "node.staged");
     if (p->n_sent < staged) {
         p->n_sent = staged;
     }
     ahead = bytes_between(p, staged, p->n_sent);
     while (p->n_sent < p->n_entries && ahead < most) {
-        bool last = p->complete && p->n_sent == p->n_entries - 1;
+        bool last = p->n_sent == p->n_entries - 1;
         rv = propose(db, p, last);
         if (rv != 0) {
             break;
@@ -196,25 +202,29 @@ static bool gathers(struct database *db, const struct proposal *p)
     return t < until;
 }
 
-/* One sync for all parts takes less time than a sync for each of a few. */
-static bool gathers_parts(struct database *db, const struct proposal *p)
-{
-    uint64_t until =
-        p->since_us + GATHER_PARTS_TURNS * db->env->times.gather_us;
-    uint64_t t = now(db);
-
-    if (p->complete || t >= until) {
-        return false;
-    }
-    db->env->wake_after(db->env->data, db, until - t);
-    return true;
-}
-
 /* The state machine keeps no parts upon a base that it has not reached. */
 static bool is_too_early(const struct database *db, const struct proposal *p)
 {
-    return (!p->complete || p->n_entries > 1) &&
-           !position_equal(&p->base, &db->m->position);
+    return !p->complete ||
+           (p->n_entries > 1 && !position_equal(&p->base, &db->m->position));
+}
+
+/* Returns false while the parts file of a large proposal lacks a majority. The
+ * proposal is marked as bad if it cannot get one, and has never been sent. */
+static bool is_stored(struct database *db, struct proposal *p)
+{
+    struct large_census c;
+
+    if (p->large == NULL) {
+        return true;
+    }
+    c = p->large_env->count(p->large, db->group);
+    p->staged_us = MAX(p->staged_us, c.advanced_us);
+    if (!c.has_majority && c.error != 0 && !p->sent) {
+        p->bad = p->lacks_space = true;
+        p->bad_reason = REASON_FULL;
+    }
+    return c.has_majority;
 }
 
 /* Large ones take their time, counted from their last progress. */
@@ -222,8 +232,9 @@ uint64_t proposal_deadline_us(const struct database *db,
                               const struct proposal *p)
 {
     uint64_t start = p->staged_us > p->since_us ? p->staged_us : p->since_us;
+    uint64_t bytes = MIN(p->raw_bytes, SYNC_BYTES_MAX);
     uint64_t end = start + db->env->times.deadline_us +
-                   p->raw_bytes / COMMIT_BYTES_PER_MS * 1000u;
+                   bytes / COMMIT_BYTES_PER_MS * 1000u;
 
     return p->session != NULL && p->session->extended_us > end
                ? p->session->extended_us
@@ -238,7 +249,7 @@ static bool stamp(struct database *db, struct proposal *p)
     struct epoch_stamp was = p->stamp;
     enum stamp_result result;
 
-    if (p->writer.generation == 0 || !p->complete) {
+    if (p->writer.generation == 0) {
         return true;
     }
     result = env->stamp_write(env->data, &p->writer, db->group, &p->stamp);
@@ -267,7 +278,7 @@ static bool has_files(struct database *db, struct proposal *p)
     uint64_t until_us = 0;
     enum stamp_result result;
 
-    if (!p->awaits_files || !p->complete || env->await_files == NULL) {
+    if (!p->awaits_files || env->await_files == NULL) {
         return true;
     }
     ASSERT(!p->sent);
@@ -305,8 +316,7 @@ struct proposal *proposal_send_due(struct database *db)
         if (p->accepted || may_be_accepted(db, p)) {
             continue;
         }
-        if (p->bad || is_too_early(db, p) || gathers_parts(db, p) ||
-            (!leaving && gathers(db, p))) {
+        if (p->bad || is_too_early(db, p) || (!leaving && gathers(db, p))) {
             return NULL;
         }
         staged = count_staged(db, p);
@@ -314,7 +324,7 @@ struct proposal *proposal_send_due(struct database *db)
             p->n_staged = staged;
             p->staged_us = now(db);
         }
-        if (!stamp(db, p) || !has_files(db, p)) {
+        if (!is_stored(db, p) || !stamp(db, p) || !has_files(db, p)) {
             return p->bad ? p : NULL;
         }
         if (leader != p->sent_leader || is_overdue(db, p)) {

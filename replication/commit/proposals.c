@@ -30,6 +30,9 @@ void proposal_destroy(struct proposal *p)
     for (uint32_t i = 0; i < p->n_entries; i++) {
         payload_unref(p->entries[i]);
     }
+    if (p->large != NULL) {
+        p->large_env->release(p->large, p->sent);
+    }
     free(p->entries);
     free(p->numbers);
     free(p->hashes);
@@ -333,9 +336,13 @@ static void step_one(struct database *db, struct proposal *p, uint64_t t)
     }
 }
 
-static const char *refusal_text(uint8_t reason)
+static const char *refusal_text(const struct proposal *p)
 {
-    switch (reason) {
+    if (p->lacks_space) {
+        return "a majority of the voters cannot store the transaction. Free "
+               "some disk space on the nodes that log parts_failed";
+    }
+    switch (p->bad_reason) {
     case REASON_READONLY:
         return SESSION_DEPOSED_TEXT;
     case REASON_BUSY:
@@ -356,8 +363,7 @@ void proposal_step(struct database *db)
     proposal_judge(db);
     refused = proposal_send_due(db);
     if (refused != NULL && refused->complete) {
-        proposal_fail(db, refused, refused->bad_reason,
-                      refusal_text(refused->bad_reason));
+        proposal_fail(db, refused, refused->bad_reason, refusal_text(refused));
     }
     t = now(db);
     for (struct proposal *p = proposal_next(db, NULL), *next; p != NULL;

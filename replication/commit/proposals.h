@@ -12,6 +12,24 @@ void proposal_part(struct session *s, const struct session_propose *m);
 /* Refuses a transaction without examining its first part. */
 void proposal_refuse(struct session *s, uint8_t reason, const char *text);
 
+/* ---- proposal_entries.c ---- */
+/* Appends a log entry, and takes the reference. */
+void proposal_add_entry(struct proposal *p, struct payload *entry);
+/* Gives the proposal a parts file. Returns false if that is not possible. */
+bool proposal_begin_large(struct database *db, struct proposal *p);
+/* Adds the log entry of a large proposal, which has its `db_pages` and all its
+ * parts. `ranges` is from wire/page_ranges.h. Returns 0 or a negative error. */
+int proposal_end_large(struct proposal *p, const struct uuid *db,
+                       uint64_t checksum, const struct buf *ranges);
+/* The proposal has its last entry, and may be sent. */
+void proposal_complete(struct database *db, struct proposal *p);
+/* Returns true if the session should not be read until `s->db` is woken. */
+bool proposal_is_backlogged(const struct session *s);
+
+/* ---- large_progress.c ---- */
+/* Tells how far a large commit has come here, or sets an empty text. */
+void large_progress(const struct database *db, char *out, size_t size);
+
 /* ---- proposal_send.c ---- */
 /* Sends the proposals that are due, in their order. Returns one that has
  * certainly failed for its `bad_reason`, or NULL. */

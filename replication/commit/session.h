@@ -10,6 +10,7 @@
 #include "wire/session.h"
 
 struct database;
+struct large_txn;
 
 #define SESSION_DEPOSED_TEXT \
     "this instance of the program has lost the singleton role, and must exit"
@@ -104,6 +105,12 @@ struct proposal {
     /* The parts and then the ENTRY_TXN, kept so that they can be resent. */
     struct payload **entries;
     uint32_t n_entries;
+    uint64_t entry_bytes; /* This is their size. */
+    /* A large transaction has its parts here instead, and only the ENTRY_TXN
+     * in `entries`. `large_env` then serves it. */
+    struct large_txn *large;
+    const struct large_env *large_env;
+    uint32_t large_parts;
     uint32_t n_received;  /* The session has sent this many parts. */
     uint32_t n_unwritten; /* The node has added this many pages. */
     uint32_t *numbers;    /* The numbers of all its pages. */
@@ -122,7 +129,7 @@ struct proposal {
     bool lacks_space; /* The disk has no space for the larger database. */
     uint64_t since_us, sent_us;
     uint32_t n_staged;    /* The most parts that the log has had. */
-    uint64_t staged_us;   /* When that number last grew, or 0. */
+    uint64_t staged_us;   /* When the transaction last advanced, or 0. */
     uint64_t asked_us;    /* This belongs to outcome_search(). */
     uint32_t n_sent;      /* entries proposed in the current round */
     uint64_t sent_leader; /* The leader that they were sent to. */

@@ -53,6 +53,7 @@ void copy_begin(struct database *db, enum copy_action action)
         copy_become(db, DB_READY);
         break;
     case ACTION_END_ENROLL:
+    case ACTION_END_FETCH:
     case ACTION_RELOCATE:
         copy_become(db, DB_PLACING);
         break;
@@ -87,7 +88,6 @@ void copy_begin(struct database *db, enum copy_action action)
         copy_become(db, DB_OPENING);
         break;
     case ACTION_IMPORT_PROPOSE:
-    case ACTION_IMPORT_DROP:
         c->import.phase = IMPORT_PROPOSING;
         break;
     default: /* The job of the action reports its result as a fact. */

@@ -102,7 +102,8 @@ struct pending *pending_of_proposal(struct database *db,
 
 void pending_add(struct database *db, const struct machine_accept *a)
 {
-    struct pending *p = pending_new(a->txn->parts + 1);
+    const struct entry_large *large = &a->txn->large;
+    struct pending *p = pending_new(a->txn->parts + large->parts + 1);
 
     p->position = a->position;
     p->checksum = a->txn->checksum;
@@ -116,8 +117,41 @@ void pending_add(struct database *db, const struct machine_accept *a)
         keep_entry(db, p, part->entry);
         p->written += part->written;
     }
-    keep_entry(db, p, a->entry);
+    if (large->parts == 0) {
+        keep_entry(db, p, a->entry);
+    } else {
+        p->written = large->pages;
+        p->large.id =
+            parts_id_of(&a->txn->db, p->position.txid, &a->txn->token);
+        p->large.parts = large->parts;
+        p->large.state = PENDING_EXPECTED;
+        p->large.since_us = db_now(db);
+    }
     list_push(&db->copy_rw.pending, &p->link);
+}
+
+void pending_set_parts(struct database *db, enum pending_parts state)
+{
+    struct pending *p =
+        LIST_ENTRY(db->copy_rw.pending.next, struct pending, link);
+
+    ASSERT(!list_empty(&db->copy.pending) && pending_lacks_parts(p));
+    if (p->large.state != state) {
+        p->large.state = state;
+        p->large.since_us = db_now(db);
+        db_wake(db);
+    }
+}
+
+void pending_take_parts(struct database *db, const struct piece *parts)
+{
+    struct pending *p =
+        LIST_ENTRY(db->copy_rw.pending.next, struct pending, link);
+
+    pending_set_parts(db, PENDING_HERE);
+    for (uint32_t i = 0; i < p->large.parts; i++) {
+        keep_entry(db, p, parts[i]);
+    }
 }
 
 bool pending_fits_loop(const struct list *pending)
@@ -298,11 +332,12 @@ void file_position_jumped(struct database *db)
 bool copy_has_gap(const struct copy *c, uint64_t txid)
 {
     const struct list *first = list_first(&c->pending);
+    const struct pending *p =
+        first == NULL ? NULL : LIST_ENTRY(first, struct pending, link);
 
     return c->located && c->at.position.txid < txid &&
-           (first == NULL ||
-            LIST_ENTRY(first, struct pending, link)->position.txid >
-                c->at.position.txid + 1);
+           (p == NULL || p->position.txid > c->at.position.txid + 1 ||
+            p->large.state == PENDING_MISSING);
 }
 
 bool file_position_behind(const struct database *db)

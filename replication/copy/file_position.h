@@ -41,6 +41,10 @@ bool file_position_claim(struct database *db, const struct position *position,
                          uint64_t checksum, uint32_t pages);
 /* Queues a transaction to be applied to the file. */
 void pending_add(struct database *db, const struct machine_accept *a);
+/* These concern the first pending transaction, which must lack its parts. The
+ * second keeps all of them. */
+void pending_set_parts(struct database *db, enum pending_parts state);
+void pending_take_parts(struct database *db, const struct piece *parts);
 void pending_free(struct database *db, struct pending *p);
 struct pending *pending_copy(struct database *db, const struct pending *p);
 /* Returns an accepted proposal of this node as a transaction that is not in

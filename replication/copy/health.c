@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
+#include "replication/commit/proposals.h"
 #include "replication/database.h"
 #include "replication/fsm/state_machine.h"
 #include "vfs/file/other_users.h"
@@ -157,7 +158,11 @@ static uint64_t lag_of(const struct database *db, uint64_t waited, uint64_t now)
 static uint64_t at_work_us(const struct database *db, uint64_t now)
 {
     const struct gate *g = &db->copy.gate;
+    const struct pending *next = pending_first(db);
 
+    if (next != NULL && next->large.state == PENDING_LOADING) {
+        return now - next->large.since_us;
+    }
     return gate_admits_appends(g) ? 0 : now - g->job->since_us;
 }
 
@@ -208,7 +213,7 @@ void health_session_program(const struct session *s, char *out, size_t size)
 static void say_late(const struct database *db, char *out, size_t size)
 {
     static const char after[] = "readers on this node do not see newer commits";
-    char program[64];
+    char program[64], progress[128];
 
     if (db->owner != NULL) {
         health_session_program(db->owner, program, sizeof program);
@@ -226,6 +231,9 @@ static void say_late(const struct database *db, char *out, size_t size)
     } else if (db->m->position.txid <= db->copy.at.position.txid) {
         snprintf(out, size, "commits of other nodes do not arrive here, and %s",
                  after);
+    } else if (pending_awaits_parts(db)) {
+        large_progress(db, progress, sizeof progress);
+        snprintf(out, size, "%s, and %s", progress, after);
     } else if (!gate_admits_appends(&db->copy.gate)) {
         snprintf(out, size,
                  "the node is still writing earlier commits to the file, and "

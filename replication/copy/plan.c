@@ -11,7 +11,7 @@
  * - RESTORING: a program has changed the files. Write them back from the open
  *   descriptors, or start again if the content was overwritten. Only in a
  *   cluster of one node does the program's file become the database.
- * - FETCHING: continue the transfer.
+ * - FETCHING: continue the transfer, unless a parts file has closed the gap.
  * - REFUSED: wait until the file changes.
  *
  * ARCHITECTURE.md describes the cases under "First contact" and "Files that
@@ -157,7 +157,7 @@ static struct plan fetch_whole(enum copy_action action, const struct copy *c,
 static struct plan plan_unknown_content(const struct copy *c,
                                         const struct copy_facts *f)
 {
-    if (f->empty && (f->replica || f->too_large)) {
+    if (f->empty && f->replica) {
         return act(ACTION_REPORT_NOT_IMPORTED);
     }
     if (f->empty) {
@@ -351,9 +351,6 @@ static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
     if (i->first && f->position.txid > 0) {
         return end_import(IMPORT_OVERTAKEN);
     }
-    if (i->recreate && i->renamed) {
-        return end_import(IMPORT_RENAMED);
-    }
     if (i->wrong_page_size) {
         return end_import(IMPORT_WRONG_PAGE_SIZE);
     }
@@ -366,7 +363,7 @@ static struct plan plan_import(const struct copy *c, const struct copy_facts *f)
     if (!f->enrolled) {
         return i->first ? end_import(IMPORT_OBSOLETE) : plan_unknown_name(c, f);
     }
-    return act(i->recreate ? ACTION_IMPORT_DROP : ACTION_IMPORT_PROPOSE);
+    return act(ACTION_IMPORT_PROPOSE);
 }
 
 static struct plan plan_removal(const struct copy *c,
@@ -378,6 +375,9 @@ static struct plan plan_removal(const struct copy *c,
     }
     if (c->removal != REMOVAL_DROP) {
         return act(ACTION_CLOSE);
+    }
+    if (f->parts_coming) {
+        return act(ACTION_WAIT);
     }
     if (f->append_due) {
         return act(ACTION_APPEND_LAST);
@@ -394,7 +394,8 @@ struct plan copy_plan(const struct copy *c, const struct copy_facts *f)
     }
     switch (c->state) {
     case DB_FETCHING:
-        return act(ACTION_TRANSFER);
+        return act(f->parts_arrived && c->n_corrupt == 0 ? ACTION_END_FETCH
+                                                         : ACTION_TRANSFER);
     case DB_READY:
         return plan_ready(c, f);
     case DB_OPENING:

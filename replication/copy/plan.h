@@ -40,6 +40,7 @@ enum copy_action {
     ACTION_FETCH_NEXT,    /* The file has the database's predecessor. */
     ACTION_FETCH_COMPARE, /* The file has never been a copy. */
     ACTION_TRANSFER,      /* Continue the fetch. */
+    ACTION_END_FETCH,     /* The fetch is no longer needed. */
     ACTION_ADOPT_FILE,    /* No other node exists, so import the file. */
 
     /* A program has changed the files. */
@@ -55,8 +56,7 @@ enum copy_action {
     /* An import is under way. */
     ACTION_IMPORT_INSTALL, /* Put its content at the path. */
     ACTION_IMPORT_PROPOSE,
-    ACTION_IMPORT_DROP, /* Make way for the enrollment of its file. */
-    ACTION_IMPORT_END,  /* plan.outcome says why. */
+    ACTION_IMPORT_END, /* plan.outcome says why. */
 
     /* The database leaves this node. */
     ACTION_APPEND_LAST,  /* Append the commits that precede the drop. */
@@ -72,8 +72,8 @@ enum import_outcome {
     IMPORT_ON_REPLICA,
     IMPORT_UNDECIDABLE, /* Its last attempt is no longer in the log. */
     IMPORT_OVERTAKEN,   /* Another node has written the first content. */
+    IMPORT_RENAMED,     /* It would enroll its file under an outdated name. */
     IMPORT_WRONG_PAGE_SIZE,
-    IMPORT_RENAMED,  /* It would enroll its file under an outdated name. */
     IMPORT_CONTENDED /* A program keeps modifying the installed file. */
 };
 
@@ -83,12 +83,10 @@ enum attempt { ATTEMPT_NOT_ACCEPTED, ATTEMPT_ACCEPTED, ATTEMPT_FORGOTTEN };
 struct import_facts {
     enum attempt attempt;
     bool first;     /* The import counts only while the database is empty. */
-    bool recreate;  /* Its content does not fit into one transaction. */
     bool enrolled;  /* The cluster's database is its enrolled file. */
     bool installed; /* The local file has its content. */
     bool contended; /* The content has been installed too often. */
     bool wrong_page_size;
-    bool renamed;   /* The cluster has another name for the database. */
     bool in_flight; /* A proposal of this node is undecided. */
 };
 
@@ -122,13 +120,14 @@ struct copy_facts {
     bool download_due;   /* The archive has it, and a download can begin. */
     bool node_leaving;   /* The node is being removed from the cluster. */
     bool shard_full;
-    bool too_large;         /* The file does not fit into one transaction. */
     uint64_t entry_wait_us; /* The node must not propose before then. */
 
+    bool parts_arrived; /* The next commit is large, and can be applied. */
     bool staging_due; /* A staged restore is ready for its next transaction. */
     struct path_facts path;     /* These matter in DB_RESTORING. */
     struct import_facts import; /* These matter during an import. */
     bool append_due;   /* A dropped file lacks commits that the node has. */
+    bool parts_coming; /* It lacks a large commit, whose parts are due. */
     bool wal_unmerged; /* A dropped file must be copied before it is saved. */
 };
 

@@ -25,13 +25,13 @@ static int add_page(struct versions *v, const struct entry_page *page)
     return 0;
 }
 
-static int add_entry(struct versions *v, const uint8_t *bytes, size_t len,
-                     uint32_t db_pages)
+int versions_add_entry(struct versions *v, struct piece entry,
+                       uint32_t db_pages)
 {
     struct entry_page_cursor c;
     struct entry_page page;
     struct entry e;
-    int rv = entry_decode(bytes, len, &e);
+    int rv = entry_decode(entry.bytes, entry.len, &e);
 
     if (rv != 0) {
         return rv;
@@ -65,8 +65,8 @@ int versions_add(struct versions *v, const struct pending *p)
     int rv = 0;
 
     for (unsigned i = 0; rv == 0 && i < p->n_entries; i++) {
-        rv = add_entry(v, p->entries[i].bytes, p->entries[i].len, p->db_pages);
-        payload_idle(p->entries[i].in);
+        rv = versions_add_entry(v, p->entries[i], p->db_pages);
+        piece_idle(p->entries[i]);
     }
     return rv;
 }

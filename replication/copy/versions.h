@@ -23,6 +23,9 @@ struct versions {
 /* Adds the versions of one transaction. The struct starts zeroed, except for
  * the page size. Returns 0, ERR_CORRUPT or -ENOMEM. */
 int versions_add(struct versions *v, const struct pending *p);
+/* The same for one entry of a transaction that ends with `db_pages`. */
+int versions_add_entry(struct versions *v, struct piece entry,
+                       uint32_t db_pages);
 void versions_sort(struct versions *v);
 void versions_close(struct versions *v);
 

@@ -344,7 +344,7 @@ static bool take_parts(struct machine_db *db, const struct token *token,
 static bool size_valid(const struct machine_db *db, const struct entry_txn *e,
                        const struct list *parts)
 {
-    uint64_t pages = e->pages.count;
+    uint64_t pages = (uint64_t)e->pages.count + e->large.pages;
 
     for (const struct list *l = parts->next; l != parts; l = l->next) {
         const struct machine_part *part =
@@ -396,7 +396,8 @@ static void accept_txn(struct machine *m, struct machine_db *db,
  * from its beginning. It is meant for the parts that wait there (fence.c). */
 static bool is_nothing(const struct machine_db *db, const struct entry_txn *e)
 {
-    return db->page_size == 0 && e->pages.count == 0 && e->parts == 0;
+    return db->page_size == 0 && e->pages.count == 0 && e->parts == 0 &&
+           e->large.parts == 0;
 }
 
 static void apply_txn(struct machine *m, const struct entry_txn *e,

@@ -72,6 +72,7 @@ struct machine_db {
     struct {
         uint64_t txid;   /* The log has nothing up to this transaction. */
         uint64_t wanted; /* The waiting snapshot reaches this transaction. */
+        uint64_t large;  /* This is the last large transaction, or 0. */
         uint64_t unconfirmed_us; /* Since then no second copy is known. */
         bool single_copy;        /* The database is shown as on one disk. */
         bool

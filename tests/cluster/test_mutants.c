@@ -33,6 +33,8 @@ static void provoke(struct sim_plan *plan)
 
     plan->files = m == MUTANT_HIDDEN_OVERWRITE || m == MUTANT_DROPPED_IN_TWO;
     plan->singleton = m == MUTANT_NO_EPOCHS || m == MUTANT_NO_RAISE;
+    plan->large =
+        m == MUTANT_PARTS_ON_ONE_DISK || m == MUTANT_PARTS_DELETED_EARLY;
     if (m == MUTANT_ABSENT_IS_DROPPED) {
         sim_plan_churn(plan);
         plan->only_absences = true;
@@ -135,6 +137,18 @@ static void a_snapshot_before_the_files_are_durable_is_noticed(void **state)
 {
     (void)state;
     assert_noticed(MUTANT_NO_SETTLE);
+}
+
+static void parts_without_a_majority_are_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_PARTS_ON_ONE_DISK);
+}
+
+static void parts_that_are_deleted_early_are_noticed(void **state)
+{
+    (void)state;
+    assert_noticed(MUTANT_PARTS_DELETED_EARLY);
 }
 
 static void a_sync_that_does_nothing_is_noticed(void **state)
@@ -319,6 +333,8 @@ int main(void)
         cmocka_unit_test(a_turn_that_shows_an_old_state_is_noticed),
         cmocka_unit_test(a_snapshot_before_the_files_are_durable_is_noticed),
         cmocka_unit_test(a_sync_that_does_nothing_is_noticed),
+        cmocka_unit_test(parts_without_a_majority_are_noticed),
+        cmocka_unit_test(parts_that_are_deleted_early_are_noticed),
         cmocka_unit_test(a_stop_that_hands_nothing_over_is_noticed),
         cmocka_unit_test(a_store_that_was_emptied_and_is_heard_is_noticed),
         cmocka_unit_test(a_voter_without_the_log_is_noticed),

@@ -473,15 +473,15 @@ class Abandoned(FailCase):
     """Parts of a transaction whose rest never comes."""
 
     def abandon(self, cluster, name, statements):
-        """An application dies with ten parts of 1 MiB on their way."""
-        victim, armed = self.fail_session(cluster, cluster[2],
-                                          "guest.part:10:kill", name=name,
-                                          busy_ms=20000)
+        """A node and its application die while the log has some parts."""
+        armed = self.restart_with(cluster[2], "node.staged:1:kill")
+        victim = cluster.session(2, name, busy_ms=20000)
         victim.sql("SELECT 1")
         armed.on()
-        with self.assertRaises(marmot.SqlError) as died:
-            victim.script(statements)
-        self.assertEqual(died.exception.name, "DIED")
+        victim.send("script", sql=statements)
+        self.assertDies(cluster[2].process, "node.staged")
+        victim.kill()
+        self.start_again(cluster[2])
 
     def dropped(self, cluster, name):
         return any(f"parts_dropped db={name}" in node.log()
@@ -504,11 +504,11 @@ class Abandoned(FailCase):
             other.sql(BLOB, 50_000)
 
     def test_they_do_not_keep_the_log(self):
-        """A session dies in the middle of a large transaction, and nobody
+        """A node dies in the middle of a transaction with parts, and nobody
         writes to that database again; the same with one that is new."""
         cluster = self.fail_cluster(flags=("-shards", 1, *SMALL),
                                     databases=("main", "fresh", "other"))
-        blob = "VALUES(randomblob(40000000))"
+        blob = "VALUES(randomblob(7000000))"
         self.abandon(cluster, "main", f"INSERT INTO wide {blob}")
         self.abandon(cluster, "fresh", "BEGIN; CREATE TABLE f(b);"
                      f"INSERT INTO f {blob}; COMMIT")

@@ -452,25 +452,16 @@ class Dies(Orders, FailCase):
     def test_another_node_with_the_old_content_aside(self):
         self.dies_at("file.aside", 1)
 
-    def test_a_large_import_drops_and_enrolls(self):
-        """The record selects the method, so the file need not be large. A writer
-        creates the database again while the node is dead."""
-        for point in None, "order.enroll", "order.accepted":
-            cluster, made = self.begin()
-            self.order(cluster[2], made)
-            with open(cluster[2].raft / "main.order", "a") as record:
-                record.write("recreate\n")
-            for node in cluster[1], cluster[3]:
-                node.start()
-            if point:
-                self.dies_starting(cluster[2], f"{point}:1:kill")
-            if point == "order.enroll":
-                cluster[1].wait_log("detached db=main")
-                self.writes(cluster.session(1), ROWS)
-                cluster.close_sessions()
-            cluster[2].env = {}
-            cluster[2].start().wait_log("order_done")
-            self.finish(cluster)
+    def test_a_record_of_1_3_0_for_a_large_file_becomes_a_transaction(self):
+        cluster, made = self.begin()
+        self.order(cluster[2], made)
+        with open(cluster[2].raft / "main.order", "a") as record:
+            record.write("recreate\n")
+        for node in cluster.nodes:
+            node.start()
+        cluster[2].wait_log("order_done")
+        self.assertNotIn("detached db=main", cluster[1].log())
+        self.finish(cluster)
 
     def test_the_command_itself(self):
         cluster, made = self.begin()

@@ -125,8 +125,9 @@ struct check {
     unsigned n_dbs;
     struct file_state *brought; /* by programs */
     unsigned n_brought;
-    struct foreign *foreign; /* check_files.c owns this list. */
-    struct map imports;      /* These imports were accepted, by number. */
+    struct foreign *foreign;          /* check_files.c owns this list. */
+    struct watched_file *parts_files; /* parts_files.c owns this list. */
+    struct map imports; /* These imports were accepted, by number. */
 };
 
 /* ---- model.c ------------------------------------------------------------- */

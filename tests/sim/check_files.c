@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/out_of_memory.h"
+#include "replication/copy/file_position.h"
 #include "replication/copy/health.h"
 #include "replication/database.h"
 #include "tests/sim/check.h"
@@ -225,12 +226,8 @@ bool check_is_saved(struct file *f, const struct file_state *content)
 /* The node never opens an empty file, and logs that it may lack commits. */
 static bool lacks_pending_commit(const struct copy *c)
 {
-    const struct list *next = list_first(&c->pending);
-
-    return c->state == DB_READY && c->located && !c->stale && next != NULL &&
-           c->at.position.txid != 0 &&
-           LIST_ENTRY(next, struct pending, link)->position.txid ==
-               c->at.position.txid + 1;
+    return c->state == DB_READY && c->located && !c->stale &&
+           c->at.position.txid != 0 && !copy_has_gap(c, UINT64_MAX);
 }
 
 /* If the node has not opened the file, lacks disk space or permissions, or

@@ -240,8 +240,6 @@ void fault_import(struct file *f, const char *name,
     snprintf(raft_path, sizeof raft_path, "%u", f->node->number);
     fs_as_program = true;
     rv = import_draft(raft_path, name, &source, &import, why, sizeof why);
-    /* Where databases may be dropped, some imports act like large ones. */
-    import.recreate = f->node->sim->plan.names && content->sum % 2 == 0;
     if (rv != 0 || import_record(raft_path, name, &import) != 0) {
         violation(f->node->sim, "%s cannot be imported: %s", path, why);
     }

@@ -10,6 +10,7 @@
 #include "replication/database.h"
 #include "tests/sim/check.h"
 #include "tests/sim/file_faults.h"
+#include "tests/sim/parts_files.h"
 #include "vfs/shared/db_header.h"
 #include "wire/provisional.h"
 
@@ -376,6 +377,9 @@ static void take(struct sim *s, struct model_db *m, unsigned group,
         }
         file_put_entry(&m->now, p->bytes, p->len);
     }
+    if (e->large.parts != 0) {
+        parts_files_accept(s, m, e);
+    }
     file_put_entry(&m->now, bytes, len);
     m->now.sum = file_sum(&m->now);
     m->position = position_next(&e->base, &e->token, e->db_pages, e->checksum);
@@ -464,6 +468,7 @@ void model_free(struct check *c)
     for (unsigned i = 0; i < SIM_SHARDS; i++) {
         free(c->catalog[i].decided.slots);
     }
+    parts_files_free(c);
     free(c->dbs);
     free(c->brought);
 }

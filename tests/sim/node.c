@@ -17,6 +17,7 @@
 #include "node/copy/known_positions.h"
 #include "node/core/catalog.h"
 #include "node/events.h"
+#include "node/large/large.h"
 #include "node/stop.h"
 #include "node/transfer/copies.h"
 #include "node/transfer/transfers.h"
@@ -66,9 +67,21 @@ bool node_is_ready(const struct sim_node *n, unsigned place)
     return db != NULL && db->copy.state == DB_READY;
 }
 
+static bool lacks_parts(const struct database *db)
+{
+    for (const struct list *l = db->copy.pending.next; l != &db->copy.pending;
+         l = l->next) {
+        if (pending_lacks_parts(LIST_ENTRY(l, struct pending, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool node_has_copy(const struct sim_node *n, unsigned place)
 {
-    return node_is_ready(n, place) && !n->files[place].tampered;
+    return node_is_ready(n, place) && !n->files[place].tampered &&
+           !lacks_parts(node_db(n, place));
 }
 
 struct core *sim_core(struct sim_node *n, unsigned group)
@@ -173,6 +186,9 @@ static void change_env(struct sim_node *n)
         n->node.env.wake = wake_nobody;
     }
     n->node.env.times = n->sim->times;
+    if (n->sim->plan.large) {
+        n->node.env.large_bytes = 0;
+    }
     if (n->sim->plan.mutant == MUTANT_UNREAD_LOG) {
         n->node.env.applied = all_applied;
     }
@@ -516,6 +532,7 @@ void node_boot(struct sim_node *n)
     assert(rv == 0);
     n->node.transfers->pace.bytes_per_s = n->sim->plan.image_rate;
     change_env(n);
+    large_start(&n->node);
     followers_node_boot(n);
     start_databases(n);
     start_groups(n);

@@ -9,6 +9,7 @@
 #include "tests/sim/file_faults.h"
 #include "tests/sim/followers.h"
 #include "tests/sim/guest.h"
+#include "tests/sim/parts_files.h"
 #include "tests/sim/process.h"
 #include "tests/sim/singleton.h"
 
@@ -78,6 +79,7 @@ struct sim_plan sim_plan_of(uint64_t seed)
     p.singleton = seed % 23 % 3 == 2;
     p.mirror = p.singleton && seed % 29 % 2 == 1;
     p.names = seed % 3 != 1;
+    p.large = seed % 31 % 5 >= 3;
     p.faults_us = 20 * SECOND + seed * 7919 % 20 * SECOND;
     if (seed % 4 != 1) {
         shorten(&p);
@@ -423,6 +425,7 @@ static void go(struct sim *s)
     if (sim_pass(s, 5 * SECOND)) {
         check_short(s);
     }
+    parts_files_check_gone(s);
     followers_settle(s);
     hang_a_leader(s);
     if (!drained(s, DRAIN_US)) {

@@ -11,6 +11,7 @@
  * --checkpoints adds programs' checkpoints, unwritten pages and role changes;
  * --singleton adds a singleton, and --mirror one with mirrored files;
  * --followers adds followers and relays;
+ * --large gives every transaction with parts, and every import, a parts file;
  * --exemptions lists the checks' exemptions, and how many runs used each;
  * --deny=NAME makes the checks fail where they would use that exemption;
  * --mutant=N and --off=N make the mistakes of enum sim_mutant and take out the
@@ -18,8 +19,8 @@
  *
  * Without options, the seed chooses among the workloads: three seeds in seven
  * crowd one database, one in seven has bursts, one in 30 has many writers, a
- * third has checkpoints, and three in ten have a singleton. Polling replaces
- * the futex, so no run can find a lost wake-up.
+ * third has checkpoints, three in ten have a singleton, and four in ten have
+ * parts files. Polling replaces the futex, so no run can find a lost wake-up.
  *
  * In a report, `direct` counts the commits through the chain buffer, `reserved`
  * the turns reserved without the node, and `ahead` is the most transactions
@@ -83,7 +84,7 @@ static void print_report(uint64_t seed, const struct sim_report *r)
     for (unsigned i = 0; i < FOLLOWER_COUNTS; i++) {
         printf("%s%" PRIu64, i == 0 ? " followers=" : "+", r->followers[i]);
     }
-    printf(" uploads=%" PRIu64, r->uploads);
+    printf(" uploads=%" PRIu64 " large=%" PRIu64, r->uploads, r->large);
     printf(" imports=%" PRIu64 " backups=%" PRIu64 "%s%s\n", r->imports,
            r->backups, r->violated ? ": " : "", r->violated ? r->why : "");
 }
@@ -102,6 +103,7 @@ static void add_options(struct sim_plan *plan, const struct sim_plan *extra)
         extra->refuse_single_copy && !(plan->witness && plan->checkpoints);
     plan->far_names = extra->far_names;
     plan->pauses = plan->pauses || extra->pauses;
+    plan->large = plan->large || extra->large;
     plan->bursts = plan->bursts || extra->bursts;
     plan->crowded = plan->crowded || extra->bursts;
     if (extra->extra_writers != 0) {
@@ -136,6 +138,7 @@ static void read_option(const char *word, struct sim_plan *extra)
     extra->singleton |= strcmp(word, "--singleton") == 0;
     extra->mirror |= strcmp(word, "--mirror") == 0;
     extra->followers |= strcmp(word, "--followers") == 0;
+    extra->large |= strcmp(word, "--large") == 0;
     extra->pauses |= strcmp(word, "--pauses") == 0;
     extra->bursts |= strcmp(word, "--bursts") == 0;
     if (strcmp(word, "--many") == 0) {

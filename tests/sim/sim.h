@@ -117,6 +117,9 @@ enum sim_mutant {
     MUTANT_KEEP_ORPHANS,      /* A follower deletes no copy. */
     MUTANT_NEVER_BEHIND,      /* A follower's age ignores its files. */
     MUTANT_COPY_UNSYNCED,     /* A follower's syncs have no effect. */
+    /* switch_large.c has the following ones. */
+    MUTANT_PARTS_ON_ONE_DISK,   /* A proposer waits for no other parts file. */
+    MUTANT_PARTS_DELETED_EARLY, /* A node waits for no other database file. */
 };
 
 struct sim_plan {
@@ -141,6 +144,7 @@ struct sim_plan {
     bool singleton; /* Some sessions belong to a singleton (singleton.h). */
     bool mirror;    /* That singleton has mirrored files. */
     bool followers; /* Followers and relays copy the databases (followers.h). */
+    bool large; /* Every transaction with parts, and every import, is large. */
     /* A crowded run has this many more writers on each node than its four. */
     unsigned extra_writers;
     enum sim_mutant mutant;
@@ -201,6 +205,7 @@ struct sim_report {
         guests_killed;
     uint64_t changes, joins, removals, wipes, moves;
     uint64_t images, entries, rereads, retaken, resumed, chained;
+    uint64_t large;    /* These commits had a parts file. */
     uint64_t direct;   /* These commits went through the chain buffer. */
     uint64_t reserved; /* Sessions reserved these turns by themselves. */
     uint64_t ahead;    /* A chain was at most this far ahead of its file. */
@@ -425,7 +430,7 @@ struct database *node_db(const struct sim_node *n, unsigned place);
 unsigned place_of(const struct database *db);
 bool node_is_ready(const struct sim_node *n, unsigned place);
 
-/* Returns true if it is ready, and no fault has changed the file. */
+/* Returns true if it is ready, lacks no parts, and no fault has changed it. */
 bool node_has_copy(const struct sim_node *n, unsigned place);
 
 /* Unless it is out. */

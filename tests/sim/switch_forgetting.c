@@ -11,20 +11,19 @@ static bool is_enough(const struct node *n, unsigned group,
            redundancy_is_enough(n, group, m, txid);
 }
 
-static void compacting(struct node *n, unsigned group, struct machine_db *m)
+static void compacting(struct node *n, unsigned group, struct machine_db *m,
+                       uint64_t txid)
 {
     enum sim_mutant mutant = sim_now->plan.mutant;
 
     if (mutant == MUTANT_ONE_FILE ? !redundancy_bound_passed(n)
                                   : mutant == MUTANT_SILENT_BOUND) {
-        m->filed.txid =
-            m->filed.wanted > m->filed.txid ? m->filed.wanted : m->filed.txid;
+        m->filed.txid = txid > m->filed.txid ? txid : m->filed.txid;
         return;
     }
-    redundancy_compacting(n, group, m);
-    check_disks_shown(sim_now, m);
+    redundancy_forget(n, group, m, txid);
 }
 
 #define redundancy_is_enough(n, group, m, txid) is_enough(n, group, m, txid)
-#define redundancy_compacting(n, group, m) compacting(n, group, m)
+#define redundancy_forget(n, group, m, txid) compacting(n, group, m, txid)
 #include "node/copy/before_forgetting.c" /* NOLINT(bugprone-suspicious-include) */

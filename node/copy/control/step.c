@@ -59,6 +59,16 @@ static void keep_entry(void *log, struct piece entry)
     log_tail_add(log, entry);
 }
 
+/* Returns true if the transaction that follows the file is pending and large.
+ */
+static bool is_next_large(const struct database *db)
+{
+    const struct pending *p = pending_first(db);
+
+    return p != NULL && p->large.parts != 0 &&
+           p->position.txid == db->copy.at.position.txid + 1;
+}
+
 /* Source 6 reads the shard's whole log, so it is tried only before a fetch. No
  * other file may have what this one lacks. */
 static bool locate_in_applied_log(struct node *n, struct database *db)
@@ -66,8 +76,9 @@ static bool locate_in_applied_log(struct node *n, struct database *db)
     struct list log;
     bool found;
 
-    /* The log cannot rebuild a database that was imported. */
-    if (n->groups == NULL || (!db->copy.located && !db->m->born_empty)) {
+    /* The log has neither an imported file nor the pages of a large commit. */
+    if (n->groups == NULL || (!db->copy.located && !db->m->born_empty) ||
+        (db->copy.located && is_next_large(db))) {
         return false;
     }
     list_init(&log);
@@ -136,8 +147,6 @@ static void add_placing_facts(struct node *n, const struct database *db,
     f->download_due = archiver_download_is_due(db);
     f->node_leaving = n->removed;
     f->shard_full = n->group[db->group].machine.n_dbs >= GROUP_DATABASES_MAX;
-    f->too_large =
-        (uint64_t)db->checksum.pages * db->copy.page_size > TXN_BYTES_MAX;
     f->entry_wait_us = catch_up_entry_wait_us(n, db);
     if (db->import != NULL) {
         f->import = import_facts_of(db);
@@ -166,8 +175,13 @@ static struct copy_facts gather_facts(struct node *n, struct database *db)
     }
     f.open = db->apply != NULL;
     f.staging_due = staging_is_due(n, db);
+    f.parts_arrived =
+        db->copy.located && is_next_large(db) && !pending_awaits_parts(db);
     if (db->copy.removal == REMOVAL_DROP) {
         f.append_due = applier_can_append(db) && detach_has_file(db);
+        f.parts_coming = db->copy.located && is_next_large(db) &&
+                         pending_awaits_parts(db) &&
+                         !copy_has_gap(&db->copy, UINT64_MAX);
         f.wal_unmerged = save_dropped_needs_copy(db) && detach_has_file(db);
     } else if (is_placing(db)) {
         add_placing_facts(n, db, &f);
@@ -187,6 +201,13 @@ static void open_file(struct node *n, struct database *db)
 static void convert_file(struct node *n, struct database *db)
 {
     applier_open(n, db, true);
+}
+
+static void end_fetch(struct node *n, struct database *db)
+{
+    (void)n;
+    image_fetch_cancel(db);
+    copy_unblocked(db, BLOCKED_NO_SOURCE);
 }
 
 static void save_before_detach(struct node *n, struct database *db)
@@ -215,6 +236,7 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_FETCH_CORRUPT] = scrub_report,
     [ACTION_FETCH_REPLACE] = catch_up_fetch_replace,
     [ACTION_TRANSFER] = image_fetch_step,
+    [ACTION_END_FETCH] = end_fetch,
     [ACTION_ADOPT_FILE] = import_offline_change,
     [ACTION_CHECK_CONTENT] = restore_check_content,
     [ACTION_SAVE_CONTENT] = restore_save_content,
@@ -225,7 +247,6 @@ static void (*const handlers[ACTION_COUNT])(struct node *,
     [ACTION_REPORT_OVERWRITTEN] = restore_report_overwritten,
     [ACTION_IMPORT_INSTALL] = import_install,
     [ACTION_IMPORT_PROPOSE] = import_propose,
-    [ACTION_IMPORT_DROP] = import_drop,
     [ACTION_STAGE] = staging_continue,
     [ACTION_APPEND_LAST] = applier_append,
     [ACTION_SAVE_DROPPED] = save_before_detach,

@@ -136,22 +136,6 @@ class FirstCopy(RestoreCase):
 
 
 class Recovery(FailCase, ArchiveCase):
-    def test_readers_wait_between_the_drop_and_the_content_of_a_large_file(self):
-        cluster = self.fail_cluster(3)
-        self.assertSamePages(cluster)
-        node, source = cluster[2], make_large(cluster.folder / "a.db", "t", 1)
-        node.stop()
-        self.command("recover", "-yes", "-from", source, "-raft-path", node.raft, "-node-id", 2)
-        with open(node.raft / "main.order", "a") as record:
-            record.write("recreate\n")  # This is the method for more than 1 GiB.
-        self.dies_starting(node, "order.enroll:1:kill")
-        cluster[1].wait_log("detached db=main")
-        self.assertEqual(look(cluster[1].path()), "database is locked")
-        self.assertRefused(cluster.session(1, busy_ms=200), TABLES)
-        node.env = {}
-        node.start()
-        self.assertSees(cluster[1], [(1,)], COUNT)
-
     def test_a_path_that_the_archive_lacks_is_left_to_the_first_program(self):
         cluster = self.archiving(1)
         make_large(cluster[1].path(), "t", 1)

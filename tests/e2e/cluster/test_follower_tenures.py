@@ -133,8 +133,6 @@ class Survives(TenantCase):
             [marmot.MARMOT, "recover", "-yes", "-from", self.outside("large"), "-raft-path", node.raft]
         )
         self.assertEqual(done.returncode, 0, done.stdout)
-        with open(node.raft / "main.order", "a") as record:
-            record.write("recreate\n")  # This is the method for more than 1 GiB.
         node.start()
         self.assertReads(follower, "large")
         self.assertNotIn("has ended", follower.log())

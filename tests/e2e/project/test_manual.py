@@ -155,8 +155,6 @@ class Typed(MachineCase):
         write = f"{SQLITE} {shop} '.timeout 20000'"
         self.type(f"{write} 'CREATE TABLE t AS SELECT zeroblob(1e6) AS a; UPDATE t SET a = 1'")
         self.assertComes("/srv/other.db", "SELECT page_count > 200 FROM pragma_page_count", ["1"])
-        self.follow("RESTORE.md#shrink-a-large-database")
-        self.assertComes("/srv/other.db", "PRAGMA page_count; SELECT a FROM t", ["2", "1"])
         self.follow("RESTORE.md#change-the-page-size")
         self.type(f"{write} 'INSERT INTO t VALUES(2)'")
         rows = "PRAGMA page_size; SELECT a FROM t"

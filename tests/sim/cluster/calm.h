@@ -11,7 +11,7 @@
 
 enum { A, B, C };
 
-static struct file *file_of(struct sim *s, unsigned node)
+static inline struct file *file_of(struct sim *s, unsigned node)
 {
     return &s->nodes[node].files[0];
 }
@@ -59,7 +59,7 @@ static struct sim *create(unsigned voters, unsigned replicas)
     return s;
 }
 
-static struct sim *start(struct sim *s)
+static inline struct sim *start(struct sim *s)
 {
     for (unsigned i = 0; i < s->n_nodes; i++) {
         node_start(&s->nodes[i]);
@@ -81,7 +81,7 @@ static inline struct sim *cluster(unsigned voters, unsigned commits)
 }
 
 /* The node can write again, and all copies agree. */
-static void finish(struct sim *s, unsigned node)
+static inline void finish(struct sim *s, unsigned node)
 {
     assert_converges(s);
     write_on(s, node, 1);

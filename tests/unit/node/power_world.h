@@ -210,7 +210,8 @@ static void catch_up(struct power_world *w, struct side *s)
         for (uint64_t i = 1; i <= count; i++) {
             list_push(&batch, &pending_of(w, s->applied + i)->link);
         }
-        assert_int_equal(batch_apply(s->apply, &s->sum, &batch, &damaged), 0);
+        assert_int_equal(batch_apply(s->apply, &s->sum, &batch, NULL, &damaged),
+                         0);
         free_pending(&batch);
         s->applied += count;
         if (s == &w->here) {

@@ -204,7 +204,8 @@ static void copy_start(struct replica *c, uint32_t page_size)
     c->model = slurp(c->path, &len);
     assert_int_equal(len, 3 * page_size);
     commit_parts(c, PAGES, NULL, grow);
-    assert_int_equal(batch_apply(c->apply, &c->sum, &c->pending, &damaged), 0);
+    assert_int_equal(
+        batch_apply(c->apply, &c->sum, &c->pending, NULL, &damaged), 0);
     forget_pending(c);
     assert_int_equal(write_back(c->apply), 0);
     assert_int_equal(frames_of(c), 0);
@@ -267,7 +268,8 @@ static void apply_all(struct replica *c, uint32_t frames)
     if (backfilled == before) {
         before = 0; /* the WAL starts over */
     }
-    assert_int_equal(batch_apply(c->apply, &c->sum, &c->pending, &damaged), 0);
+    assert_int_equal(
+        batch_apply(c->apply, &c->sum, &c->pending, NULL, &damaged), 0);
     assert_int_equal(damaged, 0);
     assert_int_equal(frames_of(c) - before, frames);
     forget_pending(c);
@@ -441,8 +443,8 @@ static void assert_refused(struct replica *c, int want, uint32_t want_damaged)
     assert_int_equal(checksum_scan(&before, c->apply), 0);
     assert_int_equal(c->sum.pages, PAGES);
     memcpy(hashes, c->sum.hashes, sizeof hashes);
-    assert_int_equal(batch_apply(c->apply, &c->sum, &c->pending, &damaged),
-                     want);
+    assert_int_equal(
+        batch_apply(c->apply, &c->sum, &c->pending, NULL, &damaged), want);
     assert_int_equal(damaged, want_damaged);
     assert_int_equal(frames_of(c), frames);
     assert_int_equal(apply_pages(c->apply), PAGES);

@@ -161,7 +161,7 @@ static bool redo(struct restart *r)
                 list_push(&batch, l);
             }
         }
-        rv = batch_apply(r->apply, &db->checksum, &batch, &damaged);
+        rv = batch_apply(r->apply, &db->checksum, &batch, NULL, &damaged);
         free_pending(&batch);
         disk_note(NOTE_DONE, last);
         if (rv == 0 && disk_dice(6) == 0) {
@@ -437,7 +437,7 @@ static void replay_without_a_known_state_shows_states_that_never_were(void **s)
             /* The product's way of appending compares checksums. */
             list_init(&batch);
             list_push(&batch, &pending_of(w, from + 1)->link);
-            refused += batch_apply(r.apply, &r.place->db.checksum, &batch,
+            refused += batch_apply(r.apply, &r.place->db.checksum, &batch, NULL,
                                    &damaged) == ERR_MISMATCH;
             free_pending(&batch);
             for (uint64_t i = from + 1; i < at; i++) {

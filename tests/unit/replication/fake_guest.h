@@ -277,18 +277,9 @@ static inline void guest_part_sized(struct world *w, struct guest *g,
     free(numbers);
 }
 
-/* guest_part() lets this time pass, so that the first part leaves. */
-static inline uint64_t first_part_us(const struct world *w)
-{
-    return GATHER_PARTS_TURNS * w->env.times.gather_us;
-}
-
 static inline void guest_part(struct world *w, struct guest *g, uint32_t page)
 {
     guest_part_sized(w, g, page, 1, WORLD_PAGE, 0);
-    if (g->parts == 1) {
-        world_pass(w, first_part_us(w));
-    }
 }
 
 /* The last (or only) part, with one page; the size stays. */

@@ -27,7 +27,6 @@ enum {
     LOG_UNREAD = 1 << 10,
     FROZEN = 1 << 11,
     SHARD_FULL = 1 << 12,
-    TOO_LARGE = 1 << 13,
     BUSY = 1 << 14,
     STALE = 1 << 15,
     CORRUPT = 1 << 16,
@@ -92,7 +91,6 @@ static void set_scene(struct scene *s, enum db_state state, unsigned is)
                   .writer_waits = is & WRITER,
                   .node_leaving = is & NODE_LEAVING,
                   .shard_full = is & SHARD_FULL,
-                  .too_large = is & TOO_LARGE,
                   .path = {.database = !(is & GARBAGE),
                            .partial = is & PARTIAL,
                            .recreated = is & RECREATED,
@@ -150,7 +148,6 @@ static void first_contact_follows_its_table(void **state)
         ROW(EMPTY_NAME, IMPORT_FILE),
         ROW(EMPTY_NAME | MEMBER, IMPORT_FILE),
         ROW(EMPTY_NAME | ROLLBACK, CONVERT),
-        ROW(EMPTY_NAME | TOO_LARGE, REPORT_NOT_IMPORTED),
         ROW(LOCATED, FOLLOW),
         ROW(GAP, FETCH_GAP),
         ROW(NO_FILE, FETCH_MISSING),
@@ -420,8 +417,6 @@ static void an_import_is_installed_and_then_proposed(void **state)
     assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_INSTALL);
     i.installed = true;
     assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_PROPOSE);
-    i.recreate = true;
-    assert_int_equal(plan_import(MEMBER, i).action, ACTION_IMPORT_DROP);
     assert_int_equal(plan_import(UNKNOWN_NAME, i).action, ACTION_ENROLL);
     i.in_flight = true;
     assert_int_equal(plan_import(MEMBER, i).action, ACTION_WAIT);
@@ -442,7 +437,6 @@ static void an_import_ends_for_each_of_its_reasons(void **state)
         {0, {.attempt = ATTEMPT_FORGOTTEN}, IMPORT_UNDECIDABLE},
         {0, {.first = true, .installed = true}, IMPORT_OVERTAKEN},
         {0, {.wrong_page_size = true}, IMPORT_WRONG_PAGE_SIZE},
-        {0, {.recreate = true, .renamed = true}, IMPORT_RENAMED},
         {0, {.contended = true}, IMPORT_CONTENDED},
     };
 

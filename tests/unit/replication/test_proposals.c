@@ -80,7 +80,7 @@ static void parts_in_quick_succession_leave_together(void **state)
     assert_int_equal(world_in_flight(w), 2);
 }
 
-static void parts_leave_as_they_come_and_the_last_counts_them(void **state)
+static void parts_leave_with_the_last_which_counts_them(void **state)
 {
     struct world *w = *state;
     struct guest *g = guest_owner(w);
@@ -88,14 +88,18 @@ static void parts_leave_as_they_come_and_the_last_counts_them(void **state)
 
     for (uint32_t i = 0; i < 3; i++) {
         guest_part(w, g, 1 + i);
-        assert_int_equal(world_in_flight(w), i + 1);
+    }
+    world_pass(w, 2 * w->env.times.deadline_us);
+    assert_int_equal(world_in_flight(w), 0);
+    guest_not_told(g);
+    guest_last(w, g, 4);
+    world_pass(w, 1000);
+    assert_int_equal(world_in_flight(w), 4);
+    for (uint32_t i = 0; i < 3; i++) {
         assert_int_equal(world_peek(w, i).kind, ENTRY_PART);
         assert_int_equal(world_peek(w, i).txn.number, i);
     }
-    guest_not_told(g);
     token = world_peek(w, 0).txn.token;
-    guest_last(w, g, 4);
-    assert_int_equal(world_in_flight(w), 4);
     assert_int_equal(world_peek(w, 3).kind, ENTRY_TXN);
     assert_int_equal(world_peek(w, 3).txn.parts, 3);
     assert_int_equal(world_peek(w, 3).txn.db_pages, 4);
@@ -297,7 +301,7 @@ int main(void)
         T(a_small_transaction_is_one_entry),
         T(what_is_accepted_is_committed_at_the_new_position),
         T(parts_in_quick_succession_leave_together),
-        T(parts_leave_as_they_come_and_the_last_counts_them),
+        T(parts_leave_with_the_last_which_counts_them),
         T(a_transaction_that_shrinks_the_database_counts_what_is_left),
         T(the_first_transaction_of_an_empty_database_brings_its_page_size),
         T(each_attempt_has_a_token_of_its_own),

@@ -276,7 +276,7 @@ static void at_the_deadline_the_outcome_is_unknown(void **state)
     struct world *w = *state;
     struct guest *g = proposing(w);
 
-    world_pass(w, w->env.times.deadline_us - first_part_us(w) - 1);
+    world_pass(w, w->env.times.deadline_us - 1);
     guest_not_told(g);
     world_pass(w, 1 + w->env.times.propose_again_us);
     guest_told(g, SESSION_UNKNOWN);
@@ -393,7 +393,7 @@ static void what_never_left_the_node_has_failed_at_the_deadline(void **state)
     world_lead(w, 0);
     guest_part(w, g, 1);
     guest_last(w, g, 2);
-    world_pass(w, w->env.times.deadline_us - first_part_us(w) - 1);
+    world_pass(w, w->env.times.deadline_us - 1);
     guest_not_told(g);
     world_pass(w, 1 + w->env.times.propose_again_us);
     guest_failed(g, SESSION_FAILED, REASON_BUSY);
@@ -473,7 +473,7 @@ static void a_full_log_refuses_the_transaction(void **state)
     guest_told(g, SESSION_COMMITTED);
 }
 
-static void a_log_that_fills_half_way_refuses_it_at_the_end(void **state)
+static void a_full_log_refuses_it_at_its_last_part(void **state)
 {
     struct world *w = *state;
     struct guest *g = guest_owner(w);
@@ -482,8 +482,8 @@ static void a_log_that_fills_half_way_refuses_it_at_the_end(void **state)
     w->propose_rv = ERR_FULL;
     guest_part(w, g, 2);
     guest_not_told(g);
-    w->propose_rv = 0; /* too late: a part is missing */
     guest_last(w, g, 3);
+    w->propose_rv = 0;
     guest_failed(g, SESSION_FAILED, REASON_FULL);
     assert_null(w->db.proposal);
     world_pass(w, 60000000);
@@ -550,7 +550,7 @@ int main(void)
         T(a_leader_in_time_saves_what_had_to_wait),
         T(a_link_that_takes_nothing_for_a_while_only_delays),
         T(a_full_log_refuses_the_transaction),
-        T(a_log_that_fills_half_way_refuses_it_at_the_end),
+        T(a_full_log_refuses_it_at_its_last_part),
         T(a_log_that_fills_after_the_proposal_left_decides_nothing),
         T(a_log_that_fills_while_the_outcome_is_unknown_decides_nothing),
     };

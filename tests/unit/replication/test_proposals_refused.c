@@ -282,9 +282,6 @@ static void more_bytes_than_a_transaction_may_have_fail_as_too_large(
 
     for (uint32_t i = 0; i < TXN_BYTES_MAX / PART_BYTES_MAX; i++) {
         guest_part_sized(w, g, 1 + i * count, count, size, 0);
-        world_pass(w, i == 0 ? first_part_us(w) : 0);
-        assert_int_equal(world_in_flight(w), 3);
-        world_deliver_all(w);
     }
     guest_part_sized(w, g, TXN_BYTES_MAX / size + 1, 1, size,
                      TXN_BYTES_MAX / size + 1);
