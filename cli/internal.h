@@ -141,7 +141,8 @@ int http_find_user(const struct call *c, uid_t *out);
 /* Returns the document that marmot status shows, as http_get() does. */
 json_t *status_fetch(const struct call *c);
 void status_print(const struct call *c, const json_t *document);
-/* Returns true if status and list can search for `text`. */
+/* Returns true if status and list can search for `text`. An argument with a
+ * slash is the path of one database instead. */
 bool status_search_valid(const char *text);
 int show_status(const struct call *c);
 int show_info(const struct call *c);

@@ -348,7 +348,8 @@ static void print_programs(const json_t *databases, bool detailed)
 
 bool status_search_valid(const char *text)
 {
-    return text[0] != '\0' && strlen(text) < FOLDER_FILE_BYTES;
+    return text[0] != '\0' && strlen(text) < FOLDER_FILE_BYTES &&
+           strchr(text, '/') == NULL;
 }
 
 static bool has_usage_error(const struct call *c, const char *command)

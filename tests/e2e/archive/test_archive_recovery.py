@@ -274,10 +274,10 @@ class Restores(RecoveryCase):
             self.add(node, file, file)
             self.flush(node, name)
         node.stop()
-        for file, name in names.items():
+        for file in names:
             self.assertEqual(self.text(name=file), file)
-            self.assertIn(name, self.command("history", self.url, file, node=node))
-            self.assertIn(name, self.command("history", f"{self.url}/{file}"))
+            self.assertIn(f"\n{file} ", self.command("history", self.url, file, node=node))
+            self.assertIn(f"\n{file} ", self.command("history", f"{self.url}/{file}"))
         self.assertIn("t/c.db", self.command("history", f"{self.url}/t/c.db", status=1))
 
     def test_a_drop_before_the_first_upload_after_recover_is_not_ambiguous(self):
