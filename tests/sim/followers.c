@@ -290,6 +290,15 @@ static void tick_follower(struct sim *s, struct sim_follower *f)
 
 /* ---- the operator -------------------------------------------------------- */
 
+WRAP(unsigned, followers_count, (const struct node *n));
+
+/* A simulated source has no server, which would count them. */
+unsigned sim_followers_count(const struct node *n)
+{
+    (void)n;
+    return 0;
+}
+
 WRAP(int, RAND_bytes, (unsigned char *out, int len));
 
 int sim_RAND_bytes(unsigned char *out, int len)
