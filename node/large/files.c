@@ -60,8 +60,10 @@ struct large_txn *large_new(struct node *n, const struct parts_id *id)
 
 struct large_txn *large_find(const struct node *n, const struct parts_id *id)
 {
-    for_each_large(t, n)
-    {
+    for (struct list *l = n->large_txns.next; l != &n->large_txns;
+         l = l->next) {
+        struct large_txn *t = LIST_ENTRY(l, struct large_txn, link);
+
         if (parts_id_equal(&t->file.id, id)) {
             return t;
         }

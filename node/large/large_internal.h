@@ -7,7 +7,7 @@
 #include "replication/database.h"
 
 /* Reports come once a second, and are out of date after this time. */
-#define REPORT_VALID_US 3000000u
+#define REPORT_VALID_US UINT64_C(3000000)
 /* Neither a program nor a peer may send more while so much awaits the disk. */
 #define QUEUE_BYTES_MAX (16u << 20)
 
@@ -61,12 +61,6 @@ struct large_txn {
         uint64_t advanced_us; /* The local file last grew then. */
     } * proposer;
 };
-
-#define for_each_large(t, n)                                           \
-    for (struct large_txn *t =                                         \
-             LIST_ENTRY((n)->large_txns.next, struct large_txn, link); \
-         &t->link != &(n)->large_txns;                                 \
-         t = LIST_ENTRY(t->link.next, struct large_txn, link))
 
 static inline uint64_t large_now(const struct large_txn *t)
 {

@@ -4,6 +4,7 @@ import unittest.mock
 
 import lines
 import marmot
+
 from archive import ArchiveCase
 
 ROWS = 1100
@@ -33,7 +34,15 @@ class AboveOneGibibyte(ArchiveCase):
         source = cluster.folder / "source.db"
         marmot.make_database(source, FILL)
         cluster[1].stop()
-        self.command("recover", "-yes", "-from", source, "-raft-path", cluster[1].raft, timeout=LONG)
+        self.command(
+            "recover",
+            "-yes",
+            "-from",
+            source,
+            "-raft-path",
+            cluster[1].raft,
+            timeout=LONG,
+        )
         source.unlink()
         cluster[1].start().wait_log("order_done", timeout=LONG)
         self.assertSees(cluster[2], [(ROWS,)], COUNT, timeout=LONG)

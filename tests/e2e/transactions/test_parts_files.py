@@ -5,13 +5,13 @@ import time
 
 import lines
 import marmot
-from archive import ArchiveCase
 from failpoints import FailCase, is_stopped
 from followers import FollowerCase
 from marmot import eventually
 from small_disk import SmallDisk
 
 import pane
+from archive import ArchiveCase
 
 MB = 1 << 20
 COUNT = "SELECT count(*) FROM rows"
@@ -41,8 +41,12 @@ class Commits(FollowerCase, ArchiveCase, lines.LinesCase):
         self.assertCopies(follower, cluster[1])
         self.assertNoParts(cluster)
         for node in cluster.nodes:
-            self.assertLess(sum(f.stat().st_size for f in node.raft.glob("store.db*")), 20 * MB)
-            self.assertNotRegex(node.log(), r"\b(behind|single_copy|log_grows|parts_failed)\b")
+            self.assertLess(
+                sum(f.stat().st_size for f in node.raft.glob("store.db*")), 20 * MB
+            )
+            self.assertNotRegex(
+                node.log(), r"\b(behind|single_copy|log_grows|parts_failed)\b"
+            )
 
     def test_a_program_may_pause_in_its_commit(self):
         cluster = self.rows_cluster(1)
@@ -53,7 +57,10 @@ class Commits(FollowerCase, ArchiveCase, lines.LinesCase):
         self.assertTrue(eventually(lambda: parts_files(cluster[1]), every=0.001))
         writer.process.send_signal(signal.SIGSTOP)
         self.assertTrue(eventually(lambda: is_stopped(writer.process)))
-        self.assertIn("a large commit is being stored", pane.command("status", node=cluster[1]).stdout)
+        self.assertIn(
+            "a large commit is being stored",
+            pane.command("status", node=cluster[1]).stdout,
+        )
         time.sleep(12)  # This is longer than the deadline of a small commit.
         writer.process.send_signal(signal.SIGCONT)
         writer.receive()
@@ -73,16 +80,25 @@ class Commits(FollowerCase, ArchiveCase, lines.LinesCase):
 
     def test_the_archive_gets_only_its_pages(self):
         cluster = self.archiving(1)
-        marmot.make_database(cluster[1].path(), f"CREATE TABLE rows(tag, n); {fill(40)}")
+        marmot.make_database(
+            cluster[1].path(), f"CREATE TABLE rows(tag, n); {fill(40)}"
+        )
         self.archived(cluster.start()[1])
         before = set(self.folder.rglob("*.ltx"))
-        self.writes(cluster.session(1), f"UPDATE rows SET tag = randomblob({MB}) WHERE n % 4 = 0")
+        self.writes(
+            cluster.session(1),
+            f"UPDATE rows SET tag = randomblob({MB}) WHERE n % 4 = 0",
+        )
         self.assertEqual(len(parts_files(cluster[1])), 1)
         self.archived(cluster[1])
-        added = sum(file.stat().st_size for file in set(self.folder.rglob("*.ltx")) - before)
+        added = sum(
+            file.stat().st_size for file in set(self.folder.rglob("*.ltx")) - before
+        )
         self.assertTrue(10 * MB < added < 20 * MB, added)
         content = "SELECT hex(substr(tag, -8)) FROM rows"
-        self.assertEqual(self.restored(content), marmot.read_plain(cluster[1].path(), content))
+        self.assertEqual(
+            self.restored(content), marmot.read_plain(cluster[1].path(), content)
+        )
 
     def test_every_node_writes_its_change_events(self):
         cluster = self.cluster(3, start=False)
