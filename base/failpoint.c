@@ -26,6 +26,7 @@ static const struct point {
     {"guest.wait", "a commit was sent, its answer is awaited"},
     {"guest.chained", "a turn in a chain was taken"},
     {"guest.chain_proposed", "a chained transaction is with the node"},
+    {"guest.replace", "a hook decides whether to replace a result"},
     {"guest.resume", "the node went away during a commit"},
     {"guest.committed", "COMMITTED has come"},
     {"guest.frame_write", "uncommitted frames are about to be written (error)"},

@@ -27,14 +27,36 @@ static const struct {
     [TRACE_VFS_GROUP] = {"vfs", "Marmot's VFS"},
 };
 
+#define ONLY_SINGLE ", so only statements outside a transaction take part"
+
+static const char *const obstacles[GROUP_OBSTACLES] = {
+    [GROUP_TOO_OLD] = "its SQLite is older than 3.39",
+    [GROUP_DRIVER] = "sqlx cannot recover from a transaction that fails early",
+    [GROUP_SHARED_CACHE] = "it shares its cache with another connection",
+    [GROUP_ATTACHED] = "it has an attached or temporary database",
+    [GROUP_OTHER_VFS] = "another VFS is in front of Marmot's",
+    [GROUP_NO_VIEW] = "the system cannot map the -shm file a second time",
+    [GROUP_NO_HOOKS] =
+        "its SQLite has no trace callback that can replace a "
+        "result",
+    [GROUP_OPEN_CURSOR] =
+        "it writes while a query is open, as sqlite-jdbc can unless "
+        "jdbc.get_generated_keys is false",
+    [GROUP_JDBC] =
+        "sqlite-jdbc cannot recover from a failed ROLLBACK" ONLY_SINGLE,
+    [GROUP_NO_PROGRESS] = "its SQLite has no progress handler" ONLY_SINGLE,
+    [GROUP_OWN_PROGRESS] = "it sets its own progress handler" ONLY_SINGLE,
+};
+
 static json_t *database_at(struct doctor *d, const char *path)
 {
     if (json_object_get(d->databases, path) == NULL) {
         json_object_set_new(
             d->databases, path,
-            json_pack("{s:b, s:n, s:n, s:b, s:i, s:n, s:n}", "managed", true,
-                      "method", "no_vfs_reason", "group_commit", false,
-                      "commits", 0, "refused", "last_failure"));
+            json_pack("{s:b, s:n, s:n, s:b, s:n, s:i, s:n, s:n}", "managed",
+                      true, "method", "no_vfs_reason", "group_commit", false,
+                      "no_group_commit_reason", "commits", 0, "refused",
+                      "last_failure"));
     }
     return json_object_get(d->databases, path);
 }
@@ -64,6 +86,12 @@ static void add_event(struct doctor *d, json_t *db, enum trace_event event,
     }
     if (method == TRACE_VFS_GROUP) {
         json_object_set_new(db, "group_commit", json_true());
+    }
+    if (event == TRACE_COMMITTED && method == TRACE_VFS &&
+        (uint8_t)why[0] < GROUP_OBSTACLES &&
+        obstacles[(uint8_t)why[0]] != NULL) {
+        json_object_set_new(db, "no_group_commit_reason",
+                            json_string(obstacles[(uint8_t)why[0]]));
     }
     if (event == TRACE_COMMITTED) {
         json_integer_set(commits, json_integer_value(commits) + 1);
@@ -132,6 +160,11 @@ static void judge(struct doctor *d, const char *path, const json_t *db,
             commits, commits == 1 ? "commit was" : "commits were",
             method_text(db),
             field_is_true(db, "group_commit") ? ", with group commit" : "");
+    }
+    if (field_string(db, "no_group_commit_reason") != NULL) {
+        doctor_say(d, FINDING_NOTE, path, NULL,
+                   "a connection commits without group commit, because %s",
+                   field_string(db, "no_group_commit_reason"));
     }
     if (field_string(db, "no_vfs_reason") != NULL &&
         field_is_true(db, "managed")) {

@@ -6,7 +6,7 @@
  * and the library are of the same release, so the format has no version.
  *
  * With TRACE_LIBC, the reason of each event but TRACE_FAILED is one byte, the
- * enum no_vfs_reason. */
+ * enum no_vfs_reason. With TRACE_VFS, it is the enum group_obstacle. */
 #ifndef WIRE_TRACE_H
 #define WIRE_TRACE_H
 
@@ -29,6 +29,25 @@ enum trace_method {
     TRACE_VFS,
     TRACE_VFS_GROUP, /* The connection can take part in group commit. */
     TRACE_METHODS
+};
+
+/* Why a connection with the VFS takes no part in group commit. */
+enum group_obstacle {
+    GROUP_UNKNOWN, /* It has not asked for the write lock of a WAL. */
+    GROUP_JOINS,   /* Nothing is in the way. */
+    GROUP_NOT_YET, /* It joins as soon as it has met another writer. */
+    GROUP_TOO_OLD,
+    GROUP_DRIVER,
+    GROUP_SHARED_CACHE,
+    GROUP_ATTACHED,
+    GROUP_OTHER_VFS,
+    GROUP_NO_VIEW,
+    GROUP_NO_HOOKS,
+    GROUP_OPEN_CURSOR,
+    GROUP_JDBC,
+    GROUP_NO_PROGRESS,
+    GROUP_OWN_PROGRESS,
+    GROUP_OBSTACLES
 };
 
 #endif

@@ -17,9 +17,15 @@ driver-faults: all
 	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/faults.py \
 	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
 
+# The commits per round trip of several drivers, beside those of a shared SQLite.
+bench-round-trips: all
+	tests/drivers/install $(MARMOT_DRIVERS_DIR) python java go rust
+	MARMOT_BUILD=$(BUILD) PYTHONPATH=tests/lib /usr/bin/python3 tests/drivers/round_trips.py \
+	    $(MARMOT_DRIVERS_DIR) $(DRIVERS)
+
 # All programs of EXTENSION.md. scripts/test -all omits those in Go and Rust.
 examples: all
 	scripts/install-deps && scripts/install-deps drivers
 	MARMOT_BUILD=$(BUILD) scripts/run-tests e2e test_examples
 
-.PHONY: drivers driver-faults examples
+.PHONY: drivers driver-faults bench-round-trips examples

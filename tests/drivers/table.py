@@ -69,8 +69,6 @@ def drivers():
         joins = group_commit != "No"
         require_used(timeout, HERE / "programs" / source)
         require_used(immediate, HERE / "programs" / source)
-        if joins:
-            require_used(group_commit, HERE / "install", ROOT / "scripts/install-deps")
-        yield Driver(name, command.split(), method.strip("`"), joins and not shared)
+        yield Driver(name, command.split(), method.strip("`"), joins)
         if shared:
             yield Driver(f"{name}, shared", shared[0].split(), "vfs", joins)

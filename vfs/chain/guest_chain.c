@@ -20,7 +20,7 @@
  * the real file, if its statement is known to write (guest_chain_rejoin).
  *
  * The pages in the view may never be committed. A transaction that proposes
- * then fails too. Any other result waits for the outcome (guest_results.h). */
+ * then fails too. Any other result waits for the outcome (guest_hold.h). */
 #include "vfs/chain/guest_chain.h"
 
 #include "base/clock.h"
@@ -60,7 +60,8 @@ void guest_chain_begin(struct guest_db *db, int slot)
     struct guest_client *c = &db->client;
 
     c->retries = c->retries || guest_wait_was_for(c->fd);
-    if (c->retries && guest_results_can_hold(db) && guest_client_has_offer(c) &&
+    if (c->retries && guest_results_obstacle(db) == GROUP_JOINS &&
+        guest_client_has_offer(c) &&
         guest_view_snapshot(&db->view, slot - READ0)) {
         (void)begin_view(db, slot);
     }
@@ -114,7 +115,8 @@ bool guest_chain_rejoin(struct guest_db *db)
     struct guest_client *c = &db->client;
 
     if (db->busy.sleep == NULL || db->read_setting.level != READ_LOCAL ||
-        !guest_results_can_hold(db) || !guest_results_step_writes()) {
+        !guest_results_step_writes(db) ||
+        guest_results_obstacle(db) != GROUP_JOINS) {
         return false;
     }
     if (guest_direct_reserve(c)) {
@@ -292,7 +294,8 @@ int guest_chain_read(struct guest_db *db, void *bytes, int len, int64_t offset)
         make_sure(db);
     }
     rc = guest_view_read(&db->view, bytes, len, offset);
-    if (db->writer && db->view.read_uncommitted && !guest_results_in_step(db)) {
+    if (db->writer && db->view.read_uncommitted &&
+        !guest_results_read_ahead(db)) {
         (void)guest_chain_confirm(db); /* There is no later chance to wait. */
     }
     return db->chain.shows == CHAIN_LOST ? SQLITE_ABORT_ROLLBACK : rc;

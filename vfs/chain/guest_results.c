@@ -1,33 +1,12 @@
-/* A result is held if the transaction has read a page of an uncommitted
- * predecessor, and the program could act on the result without committing:
- *
- *   an error, such as a failed constraint          held
- *   a row of a query, or the end of its rows       held
- *   a write that changed no row                    held
- *   the end of the transaction                     held (guest_chain.c)
- *   a write that changed rows, and its RETURNING   not held
- *   BEGIN, SAVEPOINT, RELEASE                      not held
- *
- * A write that changed rows is provisional anyway, and both COMMIT and ROLLBACK
- * report a failed predecessor. This exception lets writers share a sync.
- * MARMOT_RESULTS=provisional extends it to every successful statement between
- * BEGIN and the end of the transaction.
- *
- * Drivers take a statement's error from sqlite3_errcode, sqlite3_reset or
- * sqlite3_finalize as often as from sqlite3_step. So the error has to come from
- * SQLite itself: the statement is run again on an interrupted connection, where
- * it fails before its first instruction. The interrupt also fails every cursor
- * that is still open on the uncommitted pages. */
 #include "vfs/chain/guest_results.h"
 
 #include <stdatomic.h>
 
 #include "base/drivers.h"
-#include "vfs/chain/guest_chain.h"
+#include "vfs/chain/guest_hold.h"
+#include "vfs/chain/guest_probe.h"
 #include "vfs/chain/guest_replay.h"
-#include "vfs/client/guest_file.h"
 #include "vfs/client/guest_rollback.h"
-#include "vfs/client/guest_settings.h"
 
 /* The outermost sqlite3_step of a connection in this thread. */
 struct call {
@@ -49,47 +28,60 @@ static atomic_bool is_bypassed;
 
 /* ---- the connection ------------------------------------------------------ */
 
-/* Returns NULL if the main database is not replicated. */
-static struct guest_db *main_database(sqlite3 *connection)
-{
-    sqlite3_file *file = NULL;
-    struct guest_db *db;
-
-    if (sqlite3_file_control(connection, NULL, SQLITE_FCNTL_FILE_POINTER,
-                             &file) != SQLITE_OK) {
-        return NULL;
-    }
-    db = guest_file_db(file);
-    return db != NULL && db->managed ? db : NULL;
-}
-
-/* SQLite commits an attached or temporary database without asking the VFS of
- * the main one, so uncommitted rows could be copied there permanently. */
-static bool has_other_databases(sqlite3 *connection)
-{
-    return sqlite3_db_name(connection, 2) != NULL ||
-           sqlite3_db_filename(connection, "temp") != NULL;
-}
-
-/* Connections that share a page cache would see each other's pages. In a chain,
- * any statement can report that the transaction has failed. */
-bool guest_results_can_hold(const struct guest_db *db)
-{
-    return call.connection != NULL && !atomic_load(&is_bypassed) &&
-           !driver_needs_rollbacks() && db->client.user != NULL &&
-           *db->client.user == call.connection && db->client.connections == 1 &&
-           sqlite3_libversion_number() >= DB_NAME_VERSION_MIN &&
-           !has_other_databases(call.connection);
-}
-
 bool guest_results_in_step(const struct guest_db *db)
 {
     return call.connection == *db->client.user;
 }
 
-bool guest_results_step_writes(void)
+static bool is_interposed(const struct guest_db *db)
 {
-    return !sqlite3_stmt_readonly(call.statement);
+    return guest_results_in_step(db) && !atomic_load(&is_bypassed);
+}
+
+/* Connections that share a page cache would see each other's pages. In a chain,
+ * any statement can report that the transaction has failed. */
+enum group_obstacle guest_results_obstacle(struct guest_db *db)
+{
+    /* This comes first, because shim/syscall/ has no SQLite to call. */
+    if (db->client.user == NULL) {
+        return GROUP_OTHER_VFS;
+    }
+    if (sqlite3_libversion_number() < DB_NAME_VERSION_MIN) {
+        return GROUP_TOO_OLD;
+    }
+    if (driver_needs_rollbacks()) {
+        return GROUP_DRIVER;
+    }
+    if (db->client.connections > 1) {
+        return GROUP_SHARED_CACHE;
+    }
+    if (guest_hold_has_other_databases(*db->client.user)) {
+        return GROUP_ATTACHED;
+    }
+    if (db->client.connections == 0) {
+        return GROUP_OTHER_VFS;
+    }
+    return is_interposed(db) ? GROUP_JOINS : guest_hooks_obstacle(db);
+}
+
+static sqlite3_stmt *running_statement(const struct guest_db *db)
+{
+    return guest_hooks_are_on(db)      ? guest_hooks_statement(db)
+           : guest_results_in_step(db) ? call.statement
+                                       : NULL;
+}
+
+bool guest_results_step_writes(const struct guest_db *db)
+{
+    sqlite3_stmt *statement = running_statement(db);
+
+    return statement != NULL && !sqlite3_stmt_readonly(statement);
+}
+
+bool guest_results_read_ahead(const struct guest_db *db)
+{
+    return guest_hooks_are_on(db) ? guest_hooks_read_ahead(db)
+                                  : is_interposed(db);
 }
 
 void guest_results_note_lock(const struct guest_db *db)
@@ -100,10 +92,28 @@ void guest_results_note_lock(const struct guest_db *db)
     }
 }
 
+/* INSERT OR FAIL commits the rows before its error. If that commit fails,
+ * SQLite reports the new code with the old message. */
+static void note_failed_commit(struct guest_db *db)
+{
+    sqlite3_stmt *statement = running_statement(db);
+
+    if (statement != NULL && sqlite3_get_autocommit(*db->client.user) &&
+        guest_probe_layout(true) == PROBE_PASSED &&
+        guest_probe_code(statement) != SQLITE_OK) {
+        db->view.has_stale_message = true;
+        call.lost |= guest_results_in_step(db);
+    }
+}
+
 void guest_results_note_error(struct guest_db *db, int rc)
 {
     bool in_step = db->client.user != NULL && guest_results_in_step(db);
 
+    if (rc == SQLITE_ABORT_ROLLBACK && db->view.active &&
+        db->view.read_uncommitted) {
+        note_failed_commit(db);
+    }
     call.on_replica |= in_step && rc == SQLITE_READONLY && db->on_replica;
     guest_rollback_note_error(db, rc, in_step && !atomic_load(&is_bypassed));
 }
@@ -112,6 +122,11 @@ void guest_results_begin(struct guest_db *db)
 {
     db->view.changes = sqlite3_total_changes(*db->client.user);
     atomic_fetch_add(&chained_writers, 1);
+    if (is_interposed(db)) {
+        guest_hooks_end(db);
+    } else {
+        guest_hooks_begin(db);
+    }
 }
 
 /* SQLite clears the interrupt as soon as no statement is active. */
@@ -123,93 +138,20 @@ void guest_results_end(struct guest_db *db, bool unreported)
     if (db->chain.shows == CHAIN_LOST) {
         sqlite3_interrupt(connection);
     }
-    if (unreported && call.connection == connection) {
+    if (guest_hooks_are_on(db)) {
+        guest_hooks_leave_chain(db, unreported);
+    } else if (unreported && call.connection == connection) {
         call.lost = true;
     }
 }
 
-/* ---- failing ------------------------------------------------------------- */
-
-static void roll_back(step_fn *step, sqlite3 *connection)
-{
-    sqlite3_stmt *rollback = NULL;
-
-    if (!sqlite3_get_autocommit(connection) &&
-        sqlite3_prepare_v2(connection, "ROLLBACK", -1, &rollback, NULL) ==
-            SQLITE_OK) {
-        step(rollback);
-    }
-    sqlite3_finalize(rollback);
-}
-
-/* Rolls back, and leaves SQLITE_INTERRUPT as the error of the connection and of
- * `statement`, which may be NULL. An interrupt lasts only while a statement is
- * active, and `pin` is that statement. If `pin` is interrupted itself, a cursor
- * of the program has the same effect. */
-static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
-{
-    bool is_explicit = guest_rollback_is_explicit(connection, statement);
-    struct guest_db *db = main_database(connection);
-    bool may_abort = db != NULL && !db->rollback.lacks_begin &&
-                     !sqlite3_get_autocommit(connection);
-    sqlite3_stmt *pin = NULL;
-    int rc;
-
-    sqlite3_reset(statement);
-    roll_back(step, connection);
-    rc = sqlite3_prepare_v2(connection, "SELECT 1", -1, &pin, NULL);
-    if (rc == SQLITE_OK) {
-        rc = step(pin);
-    }
-    sqlite3_interrupt(connection);
-    if (statement != NULL && (rc == SQLITE_ROW || rc == SQLITE_INTERRUPT)) {
-        step(statement);
-    }
-    if (rc == SQLITE_ROW) {
-        step(pin); /* or finalizing it would clear the connection's error */
-    }
-    sqlite3_finalize(pin);
-    if (is_explicit && db != NULL) {
-        guest_rollback_grant(db, statement);
-        db->rollback.may_abort = may_abort;
-    }
-    return SQLITE_INTERRUPT;
-}
-
 /* ---- holding ------------------------------------------------------------- */
 
-/* Returns the main database if the connection is writing to it in a chain. */
-static struct guest_db *chained_database(sqlite3 *connection)
+static int fail(step_fn *step, sqlite3 *connection, sqlite3_stmt *statement)
 {
-    struct guest_db *db = main_database(connection);
-
-    return db != NULL && db->view.active && db->writer && !guest_db_forked(db)
-               ? db
-               : NULL;
-}
-
-/* See the table at the top. */
-static bool is_final(struct guest_db *db, sqlite3_stmt *statement, int rc)
-{
-    sqlite3 *connection = sqlite3_db_handle(statement);
-    int changes_before = db->view.changes;
-
-    db->view.changes = sqlite3_total_changes(connection);
-    if (!db->view.read_uncommitted) {
-        return false;
-    }
-    if ((rc != SQLITE_ROW && rc != SQLITE_DONE) ||
-        has_other_databases(connection)) {
-        return true;
-    }
-    if (!sqlite3_get_autocommit(connection) &&
-        guest_settings_provisional_results()) {
-        return false;
-    }
-    if (sqlite3_stmt_readonly(statement)) {
-        return sqlite3_column_count(statement) > 0;
-    }
-    return rc == SQLITE_DONE && db->view.changes == changes_before;
+    guest_hold_fail(step, connection, statement,
+                    !sqlite3_get_autocommit(connection));
+    return SQLITE_INTERRUPT;
 }
 
 static int hold(step_fn *step, sqlite3_stmt *statement, int rc, bool lost)
@@ -218,12 +160,9 @@ static int hold(step_fn *step, sqlite3_stmt *statement, int rc, bool lost)
     struct guest_db *db;
 
     guest_sqlite_enter(connection);
-    db = chained_database(connection);
-    if (db != NULL && is_final(db, statement, rc)) {
-        lost = !guest_chain_confirm(db);
-    }
-    /* SQLITE_ABORT is the VFS's own report (guest_chain_commit_ends). */
-    if (lost && (rc & 0xff) != SQLITE_ABORT) {
+    db = guest_hold_main_database(connection);
+    if ((db == NULL || !guest_hooks_are_on(db)) &&
+        guest_hold_result(db, statement, rc, lost)) {
         rc = fail(step, connection, statement);
     }
     guest_sqlite_leave(connection);
@@ -268,7 +207,7 @@ static void note_first_step(sqlite3 *connection, sqlite3_stmt *statement)
     if ((is_savepoint || (atomic_load(&has_seen_savepoint) &&
                           guest_rollback_has_keyword(statement, "begin"))) &&
         sqlite3_get_autocommit(connection) &&
-        (db = main_database(connection)) != NULL) {
+        (db = guest_hold_main_database(connection)) != NULL) {
         atomic_store(&has_seen_savepoint, true);
         db->rollback.lacks_begin = is_savepoint;
     }
@@ -369,7 +308,8 @@ static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
 {
     int rc = SQLITE_OK;
 
-    if (sql == NULL || *sql == '\0' || main_database(connection) == NULL) {
+    if (sql == NULL || *sql == '\0' ||
+        guest_hold_main_database(connection) == NULL) {
         return false;
     }
     guest_sqlite_enter(connection);
@@ -389,7 +329,6 @@ static bool results_exec(step_fn *step, sqlite3 *connection, const char *sql,
 static int results_before_read(step_fn *step, sqlite3 *connection,
                                char **message)
 {
-    struct guest_db *db;
     int rc = SQLITE_OK;
 
     if (call.connection == connection) {
@@ -401,8 +340,7 @@ static int results_before_read(step_fn *step, sqlite3 *connection,
         return SQLITE_OK;
     }
     guest_sqlite_enter(connection);
-    db = chained_database(connection);
-    if (db != NULL && db->view.read_uncommitted && !guest_chain_confirm(db)) {
+    if (!guest_hold_wait(guest_hold_main_database(connection))) {
         rc = report(connection, fail(step, connection, NULL), message);
     }
     guest_sqlite_leave(connection);
@@ -421,13 +359,13 @@ __attribute__((visibility("default"))) unsigned char *marmot_serialize_v1(
     unsigned char *bytes;
 
     guest_sqlite_enter(connection);
-    db = chained_database(connection);
-    if (db != NULL) {
+    db = guest_hold_main_database(connection);
+    if (guest_hold_is_chained(db)) {
         call = (struct call){.connection = connection};
     }
     bytes = serialize(connection, schema, size, flags);
     call = outer;
-    if (db != NULL && db->view.read_uncommitted && !guest_chain_confirm(db)) {
+    if (!guest_hold_wait(db)) {
         if ((flags & SQLITE_SERIALIZE_NOCOPY) == 0) {
             sqlite3_free(bytes);
         }

@@ -4,8 +4,8 @@
  * A connection in a group-commit chain (replication/commit/chain.h) reads pages
  * of transactions that may still fail. A VFS cannot delay or change the result
  * of a statement, so the preloaded library routes the program's calls through
- * the functions below (shim/preload/statements.c). Only a connection whose
- * calls arrive here may join a chain.
+ * the functions below (shim/preload/statements.c), which apply the rule of
+ * guest_hold.h. A connection whose calls do not arrive here uses guest_hooks.h.
  *
  * If the earlier transaction fails, the connection's own transaction is rolled
  * back and the call returns SQLITE_INTERRUPT in place of the held result.
@@ -15,6 +15,7 @@
 #define VFS_GUEST_RESULTS_H
 
 #include "vfs/client/pointer_table.h"
+#include "wire/trace.h"
 
 struct guest_db;
 struct sqlite3;
@@ -41,7 +42,7 @@ struct guest_results {
     int (*before_read)(step_fn *step, struct sqlite3 *connection,
                        char **message);
     /* Reports that some code in this process calls SQLite directly. From then
-     * on, no connection joins a chain. */
+     * on, a connection needs hooks to join a chain. */
     void (*bypassed)(void);
 };
 
@@ -80,15 +81,19 @@ typedef unsigned char *guest_serialize_fn(serialize_fn *serialize,
 #define GUEST_SERIALIZE_SYMBOL "marmot_serialize_v1"
 guest_serialize_fn marmot_serialize_v1;
 
-/* Returns true if every result of this connection can be held back. Call it
- * while SQLite asks for a lock. */
-bool guest_results_can_hold(const struct guest_db *db);
+/* Returns GROUP_JOINS if every result of this connection can be held back, and
+ * otherwise the reason. Call it while SQLite asks for a lock. */
+enum group_obstacle guest_results_obstacle(struct guest_db *db);
 
 /* Returns true inside a call of guest_results.step on this connection. */
 bool guest_results_in_step(const struct guest_db *db);
 
-/* Returns true if the statement of that call may write. */
-bool guest_results_step_writes(void);
+/* Returns true if the running statement is known to write. */
+bool guest_results_step_writes(const struct guest_db *db);
+
+/* Returns true if the running statement may read uncommitted pages, because its
+ * result can still be held afterwards. */
+bool guest_results_read_ahead(const struct guest_db *db);
 
 /* The connection has taken the write lock of `db`. */
 void guest_results_note_lock(const struct guest_db *db);

@@ -210,7 +210,7 @@ int guest_view_begin(struct guest_view *v, struct guest_offer *offer,
     }
     publish_empty(v, &offer->chain);
     v->active = true;
-    v->read_uncommitted = v->confirmed = false;
+    v->read_uncommitted = v->confirmed = v->has_stale_message = false;
     v->wal = wal;
     v->offer = *offer;
     offer->memory = NULL;

@@ -40,6 +40,8 @@ struct guest_view {
     bool read_uncommitted;
     bool confirmed; /* The node has confirmed that the offer is committed. */
     int changes;    /* sqlite3_total_changes after the last step. */
+    /* The commit has failed after its statement had an error of its own. */
+    bool has_stale_message;
 };
 
 /* Before this call the struct is zeroed, and no view is possible. */

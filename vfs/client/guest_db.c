@@ -207,13 +207,15 @@ static struct session_hello hello_of(struct guest_db *db)
 
 void guest_db_trace(const struct guest_db *db, enum trace_event event)
 {
-    enum trace_method method = db->program != 0       ? TRACE_SUPERVISOR
-                               : db->compiled_in      ? TRACE_LIBC
-                               : db->client.has_views ? TRACE_VFS_GROUP
-                                                      : TRACE_VFS;
+    bool joins = db->obstacle == GROUP_JOINS || db->obstacle == GROUP_NOT_YET;
+    enum trace_method method = db->program != 0  ? TRACE_SUPERVISOR
+                               : db->compiled_in ? TRACE_LIBC
+                               : joins           ? TRACE_VFS_GROUP
+                                                 : TRACE_VFS;
+    const char obstacle[] = {(char)db->obstacle, '\0'};
 
     guest_report_trace(event, method, db->path,
-                       event == TRACE_FAILED ? db->refusal : "");
+                       event == TRACE_FAILED ? db->refusal : obstacle);
 }
 
 void guest_db_refused(struct guest_db *db, const char *what, int err)

@@ -15,6 +15,7 @@
 
 #include "base/log_once.h"
 #include "vfs/capture/guest_capture.h"
+#include "vfs/chain/guest_hooks.h"
 #include "vfs/chain/guest_view.h"
 #include "vfs/client/guest_checkpoint.h"
 #include "vfs/client/guest_claim.h"
@@ -81,6 +82,8 @@ struct guest_db {
     struct guest_new fresh; /* the first transaction of an empty file */
     struct guest_view view;
     struct guest_chain chain;
+    struct guest_hooks hooks;
+    enum group_obstacle obstacle; /* It is that of the last write lock. */
     struct guest_checkpoint checkpoint;
     struct guest_reserve reserve;
     struct guest_rollback rollback;

@@ -51,9 +51,13 @@ static void is_nested(sqlite3_context *context, int count,
 static bool is_in_step(const struct guest_db *db)
 {
     sqlite3 *connection = *db->client.user;
-    sqlite3_stmt *probe = NULL;
+    sqlite3_stmt *probe = NULL, *hooked = guest_hooks_statement(db);
     bool in_step;
 
+    /* The hooks see a reset begin. A failed chain would interrupt the probe. */
+    if (hooked != NULL && has_returning(hooked)) {
+        return true;
+    }
     if (db->client.connections > 1) {
         return false;
     }

@@ -137,6 +137,7 @@ static int close_main(struct guest_db *db)
 {
     int rc;
 
+    guest_hooks_end(db);
     if (is_inherited(db)) {
         guest_client_disown(&db->client); /* _Fork() runs no handlers. */
     } else if (db->fresh.active) {

@@ -106,12 +106,17 @@ static int lock_write(struct guest_db *db)
     if (!guest_below_accepts(db, NULL)) {
         return SQLITE_READONLY;
     }
-    db->client.has_views =
-        guest_view_is_possible(&db->view) && guest_results_can_hold(db);
+    db->obstacle = guest_view_is_possible(&db->view)
+                       ? guest_results_obstacle(db)
+                       : GROUP_NO_VIEW;
+    db->client.has_views = db->obstacle == GROUP_JOINS;
     /* The request declines an offered turn, which then looks like a turn that
      * another session has taken. */
     was_stale = db->client.parked && is_stale_without_writer(db);
     rc = acquire(db);
+    if (rc == SQLITE_BUSY && db->obstacle == GROUP_NOT_YET) {
+        guest_hooks_begin(db);
+    }
     /* Repeating the statement would not help, even if the lease is on its way.
      */
     if (rc == SQLITE_BUSY && (was_stale || is_stale_without_writer(db))) {

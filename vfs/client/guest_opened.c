@@ -152,6 +152,7 @@ int guest_opened(sqlite3 *db, char **message, const sqlite3_api_routines *api)
     }
     if (ours->managed) {
         sqlite3_busy_timeout(db, BUSY_TIMEOUT_MS);
+        guest_hooks_opened(ours);
     }
     return SQLITE_OK;
 }

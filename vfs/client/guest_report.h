@@ -32,7 +32,7 @@ bool guest_report_send(const char *path, const char *text);
 bool guest_report_was_refused(const char *path);
 
 /* Records an event for `marmot doctor -run`, if that has started the program.
- * `why` is "" unless something has failed. */
+ * wire/trace.h describes `why`. */
 void guest_report_trace(enum trace_event event, enum trace_method method,
                         const char *path, const char *why);
 

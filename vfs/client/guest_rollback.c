@@ -226,10 +226,15 @@ void guest_rollback_prepare(sqlite3_stmt *statement)
     }
 }
 
-static bool watch_statement(sqlite3_stmt *statement)
+static bool watch_statement(struct guest_trace *trace,
+                            enum guest_trace_event event,
+                            sqlite3_stmt *statement)
 {
-    guest_rollback_prepare(statement);
-    return guest_rollback_has_spare(sqlite3_db_handle(statement));
+    if (event == GUEST_TRACE_BEGINS || event == GUEST_TRACE_NESTED) {
+        guest_rollback_prepare(statement);
+    }
+    return event != GUEST_TRACE_CLOSES &&
+           guest_rollback_has_spare(trace->connection);
 }
 
 void guest_rollback_trace(sqlite3 *connection)

@@ -47,4 +47,14 @@ static inline bool guest_sqlite_can_trace(void)
 #endif
 }
 
+/* Returns false if SQLITE_OMIT_PROGRESS_CALLBACK has removed that handler. */
+static inline bool guest_sqlite_has_progress(void)
+{
+#ifdef MARMOT_EXTENSION
+    return sqlite3_api->progress_handler != NULL;
+#else
+    return true;
+#endif
+}
+
 #endif

@@ -2,7 +2,7 @@
 
 The methods take short turns on one cluster, which has the settings of `marmot init`.
 Single workers share one processor, because processors differ in speed. Each ratio is the median over the rounds. The exit status is 1 if a rate is below 0.9 of
-LD_PRELOAD's, except for concurrent writers with the extension, which has no group commit.
+LD_PRELOAD's.
 """
 
 import argparse
@@ -91,12 +91,12 @@ def main():
             compare(cluster, rounds, "opens after a fork", opens, arguments=["fork"]),
             compare(cluster, rounds, "reads", reads),
             compare(cluster, rounds, "single commits", commits),
+            compare(cluster, rounds, "twelve writers", commits, count=12),
         ]
-        concurrent = compare(cluster, rounds, "twelve writers", commits, count=12)
         with long_wal(cluster):
             rows.append(compare(cluster, rounds, "opens beside a long WAL", opens))
             rows.append(compare(cluster, rounds, "commits beside a long WAL", commits))
-    return min(concurrent["module"], *(share for row in rows for share in row.values())) < 0.9
+    return min(share for row in rows for share in row.values()) < 0.9
 
 
 if __name__ == "__main__":

@@ -1,9 +1,11 @@
 """Writers of one database on one node, who build upon each other's commits
 while those are on their way."""
 
+import pathlib
 import signal
 import subprocess
 import unittest
+from unittest import mock
 
 import failpoints
 import marmot
@@ -15,6 +17,7 @@ from marmot import eventually
 
 COUNTER = ROWS + "; CREATE TABLE counter(n); INSERT INTO counter VALUES(0)"
 BOTH = {("first", 1), ("second", 2)}
+WITH_EXTENSION = pathlib.Path(__file__).with_name("child_with_extension.py")
 NEWEST = marmot.BUILD / "sqlite"
 
 # Counts up 100 times through SQLite's C interface, and waits in its own way.
@@ -83,6 +86,10 @@ class Crowds(LinesCase):
         for preload in False, True:
             module = {"BUILT_EXTENSION": f"{marmot.EXTENSION}.so"}
             self.assertGreater(self.draw([1, 1], preload=preload, env=module), 0)
+
+    def test_the_bare_extension(self):
+        with mock.patch.object(marmot, "CHILD", WITH_EXTENSION):
+            self.assertGreater(self.draw([1, 1, 2], preload=False, env={"BARE_EXTENSION": marmot.EXTENSION}), 0)
 
     def test_the_largest_pages_in_a_mapped_file(self):
         self.assertGreater(self.draw([1], "PRAGMA page_size=65536;",
@@ -353,3 +360,13 @@ class BehindWithPythonModule(Behind):
     def fail_session(self, cluster, node, rules=None, env=(), **options):
         env = {"LD_PRELOAD": None, "BUILT_EXTENSION": failpoints.BUILD / "libmarmot.so", **dict(env)}
         return super().fail_session(cluster, node, rules, preload=False, env=env, **options)
+
+
+@marmot.expensive
+class BehindWithExtension(Behind):
+    """No call is interposed, so SQLite's hooks hold the results."""
+
+    def fail_session(self, cluster, node, rules=None, env=(), **options):
+        env = {"LD_PRELOAD": None, "BARE_EXTENSION": failpoints.BUILD / "libmarmot.so", **dict(env)}
+        with mock.patch.object(marmot, "CHILD", WITH_EXTENSION):
+            return super().fail_session(cluster, node, rules, preload=False, env=env, **options)

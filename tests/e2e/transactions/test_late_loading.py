@@ -1,6 +1,5 @@
 """Group commit for programs that reach SQLite through dlsym or RTLD_DEEPBIND."""
 
-import json
 import os
 import pathlib
 import shutil
@@ -105,21 +104,9 @@ class LateLoading(ChainCase):
     def test_a_deepbind_module_returns_no_row_that_never_commits(self):
         self.assertHoldsCachedRow(self.module(MODULE))
 
-    def test_a_module_that_can_bypass_the_redirection_joins_no_chain(self):
-        node = self.rows_cluster(1)[1]
-
-        def takes_part(module):
-            doctor = [marmot.MARMOT, "doctor", "-json", "-run"]
-            program = [marmot.PYTHON, "-c", INSERT, module, node.path()]
-            done = marmot.run([*doctor, "-pane", f"localhost:{node.pane}", *program])
-            [database] = json.loads(done.stdout)["databases"].values()
-            self.assertEqual(database["commits"], 1)
-            return database["group_commit"]
-
-        plain = self.module(MODULE)
-        self.assertTrue(takes_part(plain))
-        self.assertFalse(takes_part(self.module(MODULE + "void *p = sqlite3_step;")))
-        self.assertFalse(takes_part(self.module(MODULE, plain)))
+    def test_a_module_that_can_bypass_the_redirection_returns_no_such_row_either(self):
+        self.assertHoldsCachedRow(self.module(MODULE + "void *p = sqlite3_step;"))
+        self.assertHoldsCachedRow(self.module(MODULE, self.module(MODULE)))
 
     def test_dlsym_does_not_initialize_sqlite(self):
         path = marmot.run(["gcc", "-print-file-name=libsqlite3.so.0"]).stdout.strip()
