@@ -116,6 +116,10 @@ static bool belongs(const char *name, char base[PATH_MAX], enum region *region,
     snprintf(base, PATH_MAX, "%s", path);
     free(path);
     snprintf(marker, sizeof marker, "%s-marmot", base);
+    if (is_marker(marker)) { /* This spares a search of every parent. */
+        *found = 1;
+        return true;
+    }
     *found = managed_confirm_absence(base);
     return (*found != 0 &&
             (is_marker(marker) || managed_claim_applies(base))) ||
