@@ -26,6 +26,7 @@
 
 #include "base/err.h"
 #include "base/flags.h"
+#include "base/output.h"
 #include "cli/dev/child.h"
 #include "cli/dev/console.h"
 #include "cli/dev/control.h"
@@ -335,11 +336,12 @@ static bool init_hosts(struct hosts *all)
     struct host_shared *shared =
         mmap(NULL, HOSTS * sizeof *shared, PROT_READ | PROT_WRITE,
              MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    int screen = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3);
 
-    all->screen = fdopen(fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3), "w");
-    if (shared == MAP_FAILED || all->screen == NULL) {
+    if (shared == MAP_FAILED || screen < 0) {
         return cli_fail("cannot set up the hosts: %s", strerror(errno)) == 0;
     }
+    all->screen = output_open(screen, _IOLBF);
     for (unsigned i = 0; i < HOSTS; i++) {
         all->list[i] = (struct host){
             .name = (char)('a' + i), .shared = &shared[i], .output = -1};

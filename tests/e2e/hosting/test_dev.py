@@ -470,6 +470,10 @@ class Suites(DevCase):
             self.assertEqual(self.run_suite("--", "sh", "-c", script, stdin=stdin), 3)
             self.assertEqual(self.said.count("| last words"), 3)
 
+    def test_the_output_of_a_host_cannot_control_the_terminal(self):
+        self.assertEqual(self.run_suite("--", "printf", r"\033[2J"), 0)
+        self.assertIn("a| \\x1b[2J\n", self.said)
+
     def test_a_suite_runs_once_and_its_status_is_returned(self):
         for script, status in ("true", 0), ("exit 7", 7), ("kill -9 $$", 137):
             self.assertEqual(self.run_suite("-test", "--", "sh", "-c", f"echo ran; {script}"), status)
