@@ -14,6 +14,7 @@
 #include "cli/node_choice.h"
 #include "cli/singleton_pause.h"
 #include "cli/status_nodes.h"
+#include "cli/status_watch.h"
 #include "cli/target.h"
 #include "hosting/mirror/options.h"
 
@@ -172,15 +173,18 @@ static int prepare_requests(struct call *c, struct storage *s)
 
 static int run(struct call *c, struct storage *s)
 {
+    int (*command)(const struct call *c) = c->command->run;
     int status = 0;
 
     if (status_nodes_apply(c)) {
-        return status_nodes_show(c);
-    }
-    if ((c->command->traits & COMMAND_ASKS_NODE) != 0) {
+        command = status_nodes_show;
+    } else if ((c->command->traits & COMMAND_ASKS_NODE) != 0) {
         status = prepare_requests(c, s);
     }
-    return status == 0 ? c->command->run(c) : status;
+    if (status != 0) {
+        return status;
+    }
+    return call_has(c, "watch") ? status_watch(c, command) : command(c);
 }
 
 /* A pipe is exempt, because a reader such as `head` may close it early. */
@@ -224,7 +228,7 @@ int cli_main(int argc, char **argv, const struct cli_node *node)
 #define LEADING_FLAGS                                                          \
     "pane config name ca json timeout yes after follow tables all run "        \
     "singleton files files-exclude files-db forward online at txid history o " \
-    "archive archive-keys help"
+    "archive archive-keys watch help"
 
 /* Returns the number of words that a flag before a command takes up, or 0 if
  * `word` is no such flag. */

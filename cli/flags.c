@@ -47,6 +47,8 @@ const struct command_flag command_flags[] = {
      .commands = "upgrade remove drop restore drill recover"},
     {{"after", "TXID", "the oldest event", "start after this transaction", ""},
      .commands = "changes"},
+    {{"watch", "", "", "show the status again every second, until Ctrl-C", ""},
+     .commands = "status"},
     {{"follow", "", "", "wait for new events", ""}, .commands = "changes"},
     {{"tables", "NAME,...", "all", "show only these tables",
       "* matches any text."},

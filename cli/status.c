@@ -271,6 +271,28 @@ static void print_databases(const json_t *document, bool detailed)
     }
 }
 
+static void print_long_transactions(const json_t *document)
+{
+    const json_t *overview = json_object_get(document, "overview");
+    char host[NODE_LABEL_BYTES], held[32];
+    struct table t;
+    json_t *one;
+    size_t i;
+
+    table_init(&t, "WRITE-LOCK-OF HOST PROGRAM HELD-FOR");
+    json_array_foreach(json_object_get(overview, "long_transactions"), i, one)
+    {
+        snprintf(held, sizeof held, "%.1f s",
+                 json_number_value(json_object_get(one, "seconds")));
+        add(&t, one, "database");
+        table_add(&t, node_cell(json_object_get(document, "peers"),
+                                show_number(one, "node"), host));
+        add(&t, one, "program");
+        table_add(&t, held);
+    }
+    table_print_filled(&t, stdout);
+}
+
 static const char *no_vfs_reason(const json_t *program)
 {
     const json_t *reason = json_object_get(program, "no_vfs_reason");
@@ -398,6 +420,7 @@ void status_print(const struct call *c, const json_t *document)
     }
     print_summary(document, c->all);
     status_print_hosts(document, c->all);
+    print_long_transactions(document);
     print_databases(document, detailed);
     if (c->argc == 1 && json_array_size(databases) == 0) {
         printf("\nNo database on this host has %s in its name.\n", c->argv[0]);

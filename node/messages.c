@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "node/admin/lock_trace.h"
 #include "node/admin/recent.h"
 #include "node/admin/verify.h"
 #include "node/archive/archiver.h"
@@ -174,6 +175,7 @@ static const struct route subtypes[] = {
     [EXTENSION_ARCHIVE] = {.receive = archiver_heard, .while_stopping = true},
     [EXTENSION_FOLLOWER_ADDRESS] = {.receive = followers_receive_address},
     [EXTENSION_PARTS] = {.receive = large_receive, .while_stopping = true},
+    [EXTENSION_LOCK_HOLDER] = {.receive = lock_trace_receive},
 };
 
 /* A message without a route comes from a later release, and is ignored. */

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/admin/lock_trace.h"
 #include "node/archive/archiver.h"
 #include "node/catalog/attached_list.h"
 #include "node/catalog/descriptors.h"
@@ -115,6 +116,7 @@ static void database_step(struct node *n, struct database *db)
     server_step(db);
     freshness_step(n, db);
     lock_delay_step(n, db);
+    lock_trace_step(n, db);
     database_check(db);
     catalog_note_lease(n, db);
     descriptors_step(n, db);

@@ -163,8 +163,7 @@ static const struct condition_info table[CONDITIONS] = {
          .own_advice = true},
     [CONDITION_WRITERS_BLOCKED] =
         {"writers-blocked", "a transaction has blocked other writers for 25 s",
-         "Let it finish, or stop the program that marmot status names on its "
-         "host",
+         "Let it finish, or stop the program that marmot status names",
          .severity = SEVERITY_DEGRADED, .own_advice = true},
     [CONDITION_ONE_COPY] =
         {"one-copy", "only one node hosts a database",

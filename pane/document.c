@@ -445,6 +445,23 @@ static void add_event(void *arg, const struct pane_event *e)
                        answer_string(e->text), "more", (int)e->more));
 }
 
+static json_t *transactions_of(const struct pane_recent *r)
+{
+    json_t *list = json_array();
+
+    for (unsigned i = 0; i < r->n_transactions; i++) {
+        const struct pane_transaction *t = &r->transactions[i];
+
+        json_array_append_new(
+            list,
+            json_pack("{s:o, s:o, s:o, s:f}", "database",
+                      answer_string(t->database), "node", integer(t->node),
+                      "program", answer_string(t->program), "seconds",
+                      (double)t->held_us / 1e6));
+    }
+    return list;
+}
+
 static json_t *overview_of(const struct pane_source *s,
                            const struct pane_node *n,
                            const struct status *status)
@@ -454,11 +471,12 @@ static json_t *overview_of(const struct pane_source *s,
     json_t *events = json_array();
 
     s->events(s->of, add_event, events);
-    return json_pack("{s:o, s:o, s:o, s:b, s:o, s:o, s:o}", "verdict",
+    return json_pack("{s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o}", "verdict",
                      verdict_of(status), "databases", totals_of(status),
                      "may_lose", integer(summary_may_lose(sum, n)), "majority",
                      sum->shards > 0 && !sum->without_quorum, "activity",
-                     activity_of(r), "disks", disks_of(r), "events", events);
+                     activity_of(r), "disks", disks_of(r), "events", events,
+                     "long_transactions", transactions_of(r));
 }
 
 static void add_former_name(void *names, const char *name, const char *current)

@@ -185,6 +185,15 @@ static void metrics_write(const struct pane_options *o, struct buf *out)
     put_health(s, out);
     put_histogram(out, "marmot_commit_seconds",
                   "The duration of commits on this node.", &counters.commits);
+    put_histogram(out, "marmot_lock_wait_seconds",
+                  "How long requests on this node waited for the write lock.",
+                  &counters.waits.lock);
+    put_histogram(out, "marmot_majority_wait_seconds",
+                  "How long commits waited for a majority to sync them.",
+                  &counters.waits.majority);
+    put_histogram(out, "marmot_visibility_wait_seconds",
+                  "How long commits then waited for other hosts to show them.",
+                  &counters.waits.visibility);
     put_histogram(out, "marmot_store_sync_seconds",
                   "The duration of synced writes to the Raft log.",
                   &counters.store_syncs);

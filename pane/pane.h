@@ -15,9 +15,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "base/histogram.h"
 #include "base/limits.h"
 #include "base/status.h"
+#include "base/write_waits.h"
 
 struct conditions;
 struct pane_application;
@@ -256,6 +256,14 @@ struct pane_disk {
     uint64_t free_bytes, size_bytes;
 };
 
+#define PANE_TRANSACTIONS_MAX 10u
+
+/* An open transaction, on any node, that has held a write lock for long. */
+struct pane_transaction {
+    const char *database, *program;
+    uint64_t node, held_us;
+};
+
 /* The last minutes. */
 struct pane_recent {
     unsigned slice_seconds, n_slices;
@@ -265,6 +273,8 @@ struct pane_recent {
     } slices[PANE_SLICES_MAX]; /* oldest first */
     unsigned n_disks;
     const struct pane_disk *disks;
+    unsigned n_transactions;
+    struct pane_transaction transactions[PANE_TRANSACTIONS_MAX]; /* By age. */
 };
 
 /* Lines of the log that people may want to see. */
@@ -276,6 +286,7 @@ struct pane_event {
 
 struct pane_counters {
     struct histogram commits, store_syncs;
+    struct write_waits waits;
 };
 
 struct pane_verify; /* the node's, as the next */

@@ -64,6 +64,7 @@ void database_close(struct database *db)
 
 void database_why_locked(struct database *db, char *out, size_t size)
 {
+    const struct long_transaction *holder = lock_wait_holder(db);
     char program[64];
 
     database_why_closed(db, out, size);
@@ -73,6 +74,9 @@ void database_why_locked(struct database *db, char *out, size_t size)
     if (session_writing(db) != NULL) {
         health_session_program(session_writing(db), program, sizeof program);
         snprintf(out, size, "%s on this node is writing", program);
+    } else if (holder != NULL && holder->node != db->env->node_id) {
+        snprintf(out, size, "%s on node %" PRIu64 " is writing",
+                 holder->program, holder->node);
     } else if (!list_empty(&db->waiters) && !lease_is_good(db)) {
         snprintf(out, size, "another node is writing");
     }

@@ -20,7 +20,9 @@
 #include "base/histogram.h"
 #include "base/list.h"
 #include "base/log_once.h"
+#include "base/write_waits.h"
 #include "replication/commit/chain.h"
+#include "replication/commit/lock_wait.h"
 #include "replication/commit/session.h"
 #include "replication/commit/visibility.h"
 #include "replication/copy/copy.h"
@@ -240,6 +242,10 @@ struct db_stats {
     struct db_large large;
     uint32_t wal_frames, wal_written_back; /* when last looked at (status.c) */
     struct histogram commit_times;         /* from the proposal to the answer */
+    struct write_waits waits;
+    struct long_transaction
+        lock_holder; /* The last one (node/admin/lock_trace.h). */
+    struct long_waits long_waits;
 };
 
 struct database {

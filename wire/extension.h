@@ -19,6 +19,7 @@ enum extension_subtype : uint16_t {
     EXTENSION_ARCHIVE = 9,   /* wire/archived.h */
     EXTENSION_FOLLOWER_ADDRESS = 10, /* wire/follower_address.h */
     EXTENSION_PARTS = 11,            /* wire/parts_message.h */
+    EXTENSION_LOCK_HOLDER = 12,      /* wire/lock_holder.h */
 };
 
 struct extension {

@@ -28,6 +28,7 @@ static void add(struct hosts *all, const char *file)
 
 /* Adds the SQLite files below `prefix`, which is empty or ends with a slash.
  * Hidden files and symbolic links are skipped. */
+/* NOLINTNEXTLINE(misc-no-recursion): the length of a name bounds the depth */
 static bool add_directory(struct hosts *all, const char *prefix)
 {
     char directory[PATH_MAX];

@@ -1,6 +1,7 @@
 #include "node/admin/blocked_writers.h"
 
 #include "node/admin/db_state.h"
+#include "node/core/members.h"
 #include "pane/conditions.h"
 #include "replication/database.h"
 #include "replication/fsm/state_machine.h"
@@ -39,9 +40,18 @@ static bool waits_for_other_node(struct database *db)
 void blocked_writers_check(struct database *db, struct conditions *found)
 {
     const struct session *writer = session_writing(db);
-    char program[64];
+    const struct long_transaction *holder = lock_wait_holder(db);
+    bool waits = waits_for_other_node(db);
+    char program[64], label[NODE_LABEL_BYTES];
 
-    if (waits_for_other_node(db)) {
+    if (waits && holder != NULL) {
+        conditions_add(found, CONDITION_WRITERS_BLOCKED,
+                       "a long transaction of %s on %s blocks the writers of "
+                       "database %s. Let it finish, or stop the program",
+                       holder->program,
+                       member_label(db->env->data, holder->node, label),
+                       db->name);
+    } else if (waits) {
         conditions_add(
             found, CONDITION_WRITERS_BLOCKED,
             "a transaction on another node blocks the writers of database %s. "

@@ -519,6 +519,7 @@ static void on_time(uv_timer_t *timer)
     if (!node_is_follower(n)) {
         report_to_manager(n);
         release_application(n);
+        lock_trace_tick(n);
         recent_look(n);
         program_list_tick(n);
         pane_files_look(n);

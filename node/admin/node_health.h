@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/limits.h"
 #include "base/list.h"
+#include "node/admin/lock_trace.h"
 #include "node/admin/pane_files.h"
 #include "node/admin/recent.h"
 #include "node/admin/stop_delay.h"
@@ -27,6 +28,7 @@ struct watch {
     uv_prepare_t short_poll;
     struct list verifies;
     struct recent recent;
+    struct lock_log lock_log;
     struct pane_files pane_files;
     struct stop_delay stop_delay;
     unsigned exec_waited_s;

@@ -48,6 +48,8 @@ static void count_commits(struct node *n)
         db->admin->uncounted_txid = next;
         histogram_merge(&n->watch->recent.commit_times, times);
         *times = (struct histogram){.sum_us = 0};
+        write_waits_merge(&n->watch->recent.waits, &db->stats.waits);
+        db->stats.waits = (struct write_waits){0};
     }
 }
 

@@ -18,6 +18,7 @@ struct recent {
     struct pane_recent shown;
     /* The commit times of the active databases move here once a second. */
     struct histogram commit_times;
+    struct write_waits waits;
     struct recent_sums {
         uint64_t commits; /* This counts the commits of all nodes. */
         /* These are the number and the total duration of local commits. */

@@ -26,15 +26,13 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool is_notable(enum log_level level, const char *what)
 {
     static const char *const events[] = {
-        "attached",        "detached",       "disk_answers",
-        "disk_has_room",   "files_back",     "founding",
-        "healthy",         "image_fetching", "joining",
-        "image_installed", "leader",         "member",
-        "moved",           "member_gone",    "member_removing",
-        "order_done",      "peer_down",      "peer_up",
-        "ready",           "rename",         "repaired",
-        "restored",        "secrets_read",   "shards",
-        "started",         "switchover",     NULL};
+        "attached",   "detached",        "disk_answers",    "disk_has_room",
+        "files_back", "founding",        "healthy",         "image_fetching",
+        "joining",    "image_installed", "leader",          "member",
+        "moved",      "member_gone",     "member_removing", "order_done",
+        "peer_down",  "peer_up",         "ready",           "rename",
+        "repaired",   "restored",        "secrets_read",    "shards",
+        "started",    "switchover",      "lock_wait",       NULL};
 
     return level >= LOG_WARN || (level == LOG_INFO && is_one_of(what, events));
 }

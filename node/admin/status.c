@@ -92,8 +92,10 @@ static void see_counters(struct node *n, struct pane_counters *out)
         histogram_merge(&out->store_syncs, groups_view_syncs(n->groups));
     }
     histogram_merge(&out->commits, &n->watch->recent.commit_times);
+    write_waits_merge(&out->waits, &n->watch->recent.waits);
     for_each_active (db, n) {
         histogram_merge(&out->commits, &db->stats.commit_times);
+        write_waits_merge(&out->waits, &db->stats.waits);
     }
 }
 
@@ -150,6 +152,7 @@ static const struct pane_recent *see_recent(struct node *n)
     struct pane_recent *shown = &n->watch->recent.shown;
 
     shown->disks = disks_found(n, &shown->n_disks);
+    lock_trace_see(n, shown);
     return shown;
 }
 

@@ -163,6 +163,15 @@ bool proposal_may_show(struct database *db, uint64_t txid)
            db->env->may_show(db->env->data, db, txid);
 }
 
+static void count_commit(struct database *db, const struct proposal *p)
+{
+    uint64_t t = now(db);
+
+    histogram_add(&db->stats.commit_times, t - p->since_us);
+    histogram_add(&db->stats.waits.majority, p->accepted_us - p->since_us);
+    histogram_add(&db->stats.waits.visibility, t - p->accepted_us);
+}
+
 /* Who has the slot shows its transaction itself; who is chained must find it in
  * the file. Returns false if this node is not ready to answer. Otherwise only
  * the copies of other nodes can delay the answer, and not for long. */
@@ -181,7 +190,7 @@ static bool answer_accepted(struct database *db, struct proposal *p)
                             p->raw_bytes)) {
         return true;
     }
-    histogram_add(&db->stats.commit_times, now(db) - p->since_us);
+    count_commit(db, p);
     FAILPOINT("node.committed");
     if (p->chained) {
         FAILPOINT("node.chain_committed");

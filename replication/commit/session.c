@@ -14,9 +14,6 @@
 
 #include "replication/database.h"
 
-/* A session in SQLite's busy handler repeats its request every 0.1 to 0.2 s. */
-#define SILENT_US 300000u
-
 #define TO(s) (1u << TURN_##s)
 static const unsigned may_become[] = {
     [TURN_NONE] = TO(WAITING) | TO(NONE),
@@ -34,9 +31,10 @@ static const unsigned may_become[] = {
 void session_turn(struct session *s, enum turn next)
 {
     assert(may_become[s->turn] & (1u << next));
+    s->since_us = db_now(s->db);
+    lock_wait_turn(s, next, s->since_us);
     s->turn = next;
     s->local_lock = s->local_lock && next != TURN_NONE;
-    s->since_us = s->db->env->now_us(s->db->env->data);
 }
 
 static void leave_queue(struct session *s)
@@ -61,7 +59,8 @@ void session_missed_turn(struct session *s)
         struct session *other = LIST_ENTRY(l, struct session, wait);
 
         next = l->next;
-        if (other->turn == TURN_PARKED && now - other->since_us > SILENT_US) {
+        if (other->turn == TURN_PARKED &&
+            now - other->since_us > SESSION_SILENT_US) {
             leave_queue(other);
             db->env->session_send(db->env->data, other, &ask_again);
         }

@@ -18,6 +18,9 @@ struct large_txn;
     "the node cannot confirm that this program still has its singleton role. " \
     "See marmot status"
 
+/* A session in SQLite's busy handler repeats its request every 0.1 to 0.2 s. */
+#define SESSION_SILENT_US 300000u
+
 /* A session's turn at the write lock (the slot):
  *
  *   NONE --LOCK--> WAITING --PARK--> PARKED --turn--> OFFERED --LOCK--+
@@ -65,9 +68,14 @@ struct session {
     uint32_t seen_pid;    /* The pid that this node sees, or 0. */
     uint64_t since_us;    /* When `turn` last changed. */
     struct position base; /* The position in its grant. */
-    uint64_t sequence;    /* The number of its last proposal. */
-    uint64_t confirm_us;  /* When it requested slot_confirm(), or 0. */
-    uint64_t extended_us; /* Its proposal is not given up before this time. */
+    struct {
+        uint64_t queued_us; /* Its wait for the write lock began; or 0. */
+        uint64_t asked_us;  /* It was last known to be waiting. */
+        uint64_t taken_us;  /* It last got the lock. */
+    } lock;                 /* lock_wait.c */
+    uint64_t sequence;      /* The number of its last proposal. */
+    uint64_t confirm_us;    /* When it requested slot_confirm(), or 0. */
+    uint64_t extended_us;   /* Its proposal is not given up before this time. */
     uint64_t wait_txid, wait_until_us; /* PRAGMA marmot_wait; 0 = none */
     uint64_t wait_from_us; /* When the wait began, for SESSION_WAIT_NOW. */
     struct singleton_instance singleton;

@@ -490,6 +490,7 @@ void slot_gone(struct session *s)
     if (db->owner == s || db->keeper == s || s->turn == TURN_OFFERED) {
         slot_owner_gone(db, s);
     }
+    lock_wait_turn(s, TURN_NONE, now(db));
     s->turn = TURN_NONE;
     wake(db);
 }

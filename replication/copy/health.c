@@ -184,32 +184,6 @@ static bool is_late(struct database *db, uint64_t lag, uint64_t now)
     return lag > HEALTH_PATIENCE_US + h->excused_us;
 }
 
-void health_program(uint32_t pid, char *out, size_t size)
-{
-    char path[64], name[32];
-    FILE *f;
-
-    snprintf(path, sizeof path, "/proc/%u/comm", pid);
-    snprintf(out, size, "pid %u", pid);
-    f = fopen(path, "re");
-    if (f != NULL) {
-        if (fgets(name, sizeof name, f) != NULL) {
-            name[strcspn(name, "\n")] = '\0';
-            snprintf(out, size, "pid %u (%s)", pid, name);
-        }
-        fclose(f);
-    }
-}
-
-void health_session_program(const struct session *s, char *out, size_t size)
-{
-    if (s->seen_pid != 0) {
-        health_program(s->seen_pid, out, size);
-    } else {
-        snprintf(out, size, "pid %u of another container", s->pid);
-    }
-}
-
 static void say_late(const struct database *db, char *out, size_t size)
 {
     static const char after[] = "readers on this node do not see newer commits";

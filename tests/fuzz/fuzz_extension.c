@@ -3,6 +3,7 @@
 #include "wire/extension.h"
 #include "wire/file_message.h"
 #include "wire/follower_address.h"
+#include "wire/lock_holder.h"
 #include "wire/singleton_report.h"
 
 static void check_singleton(const struct extension *e)
@@ -62,6 +63,25 @@ static void check_follower_address(const struct extension *e)
     buf_close(&out);
 }
 
+static void check_lock_holder(const struct extension *e)
+{
+    struct lock_holder_message m, again;
+    struct extension encoded;
+    struct buf out;
+
+    if (e->subtype != EXTENSION_LOCK_HOLDER ||
+        lock_holder_decode(e->body, e->len, &m) != 0) {
+        return;
+    }
+    buf_init(&out, e->len + sizeof e->subtype);
+    CHECK(lock_holder_encode(&m, &out) == 0);
+    CHECK(extension_decode(out.data, out.len, &encoded) == 0);
+    CHECK(lock_holder_decode(encoded.body, encoded.len, &again) == 0);
+    CHECK(uuid_equal(&again.db, &m.db) && again.held_ms == m.held_ms &&
+          again.is_open == m.is_open && strcmp(again.program, m.program) == 0);
+    buf_close(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct extension e;
@@ -73,6 +93,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_singleton(&e);
     check_files(&e);
+    check_lock_holder(&e);
     check_follower_address(&e);
     buf_init(&out, size);
     if (e.subtype == EXTENSION_FEATURES &&
