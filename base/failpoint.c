@@ -39,7 +39,9 @@ static const struct point {
     {"guest.told", "the slot is left, its lock in the -shm is held"},
     {"guest.retaken", "a kept slot is taken again"},
     {"guest.wal_header", "a new WAL header is written, not synced"},
+    {"guest.taking", "SQLite has written a new file, which is not proposed"},
     {"guest.creating", "a new database is committed, its file empty"},
+    {"guest.copying", "a page of a new database is written, its header not"},
     {"guest.created", "a new database's file is written"},
     /* sessions */
     {"node.lock", "LOCK has come"},

@@ -1,8 +1,9 @@
 /* The job that opens and scans the local file, and the errors that are reported
  * if the file cannot be opened. On a worker thread, the job does the following:
  *
- * 1. Classify the file, and convert it from rollback mode to WAL mode if the
- *    caller has asked for that.
+ * 1. Classify the file, and empty it if a program has left it unfinished.
+ *    Convert it from rollback mode to WAL mode if the caller has asked for
+ * that.
  * 2. Open a file in WAL mode. A file that no node has served yet is validated,
  *    and one that the cluster may import is synced.
  * 3. If an earlier sync has failed, write the files again.
@@ -240,6 +241,9 @@ static int open_file(struct open_job *o)
     image_remove_placeholder(path);
     rv = wal_owner_separate(path);
     rv = rv != 0 ? rv : file_classify(path, &o->kind, &o->page_size);
+    if (rv == 0 && o->kind == FILE_EMPTY) {
+        rv = file_discard_unfinished(path);
+    }
     if (rv == 0 && o->kind == FILE_ROLLBACK && o->convert) {
         rv = convert(o);
     }

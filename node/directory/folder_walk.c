@@ -13,6 +13,7 @@
 #include "base/sidecar.h"
 #include "node/copy/found_file.h"
 #include "vfs/file/locked_files.h"
+#include "vfs/shared/creation_mark.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/managed.h"
 #include "vfs/shared/marker.h"
@@ -55,6 +56,9 @@ enum folder_content folder_walk_content(const char *path)
     if (got != SAMPLE_BYTES) { /* ERR_BUSY: this node has it open */
         return got == ERR_BUSY ? FOLDER_CONTENT_SQLITE
                                : FOLDER_CONTENT_UNREADABLE;
+    }
+    if (creation_mark_is_in(head)) {
+        return FOLDER_CONTENT_NONE;
     }
     if (db_header_is_plain(head)) {
         return FOLDER_CONTENT_SQLITE;

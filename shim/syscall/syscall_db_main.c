@@ -6,7 +6,8 @@
  *
  *   SHARED     the node says that the file is not only waiting for content
  *   RESERVED   the node grants the lock
- *   EXCLUSIVE  SQLite writes its pages into the file
+ *   EXCLUSIVE  SQLite writes its pages into the file, in which the mark
+ *              of an unfinished file covers the start of page 1
  *   sync       all of them are there: they are taken out of the file and
  *              proposed, with page 1 saying WAL mode; when they are accepted,
  *              they are written
@@ -27,15 +28,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/failpoint.h"
 #include "base/file_io.h"
 #include "shim/syscall/syscall_db.h"
 #include "shim/syscall/syscall_db_file.h"
 #include "vfs/client/guest_create.h"
 #include "vfs/client/guest_log.h"
 #include "vfs/client/guest_report.h"
+#include "vfs/shared/creation_mark.h"
 #include "vfs/shared/db_header.h"
 
 /* In page 1 (https://sqlite.org/fileformat2.html#the_database_header). */
@@ -92,7 +97,8 @@ static bool will_sync(const struct guest_db *db)
     return read_journal(db, &records) && records != UINT32_MAX;
 }
 
-static int read_page_size(struct guest_db *db, uint32_t *size)
+static int read_page_size(struct guest_db *db, const uint8_t *covered,
+                          uint32_t *size)
 {
     uint8_t header[HEADER_BYTES];
 
@@ -100,6 +106,7 @@ static int read_page_size(struct guest_db *db, uint32_t *size)
         SQLITE_OK) {
         return ERR_IO;
     }
+    memcpy(header, covered, sizeof CREATION_MARK);
     if (!guest_create_accepts(db, header)) {
         return ERR_READONLY;
     }
@@ -113,9 +120,12 @@ static int take_pages(struct guest_db *db, int64_t bytes)
 {
     const sqlite3_io_methods *io = db->main->pMethods;
     uint32_t size = 0;
-    uint8_t *page;
-    int err = read_page_size(db, &size);
+    uint8_t *page, covered[sizeof CREATION_MARK];
+    int err;
 
+    memcpy(covered, db->fresh.covered, sizeof covered);
+    guest_new_begin(&db->fresh, db->path);
+    err = read_page_size(db, covered, &size);
     page = err == 0 ? malloc(size) : NULL;
     if (page == NULL) {
         return err == 0 ? -ENOMEM : err;
@@ -124,6 +134,7 @@ static int take_pages(struct guest_db *db, int64_t bytes)
         err =
             io->xRead(db->main, page, (int)size, at) == SQLITE_OK ? 0 : ERR_IO;
         if (at == 0 && err == 0) {
+            memcpy(page, covered, sizeof covered);
             db_header_count_change(page);
         }
         if (err == 0) {
@@ -132,6 +143,14 @@ static int take_pages(struct guest_db *db, int64_t bytes)
     }
     free(page);
     return err;
+}
+
+static void set_creation_lock(const struct guest_db *db, short type)
+{
+    const struct syscall_file *file = (const struct syscall_file *)db->main;
+    struct flock l = {.l_type = type, .l_start = CREATION_LOCK_AT, .l_len = 1};
+
+    (void)syscall(SYS_fcntl, file->fd, F_SETLK, &l);
 }
 
 /* A replicated commit must never be rolled back, so the journal is emptied
@@ -151,7 +170,9 @@ static int commit_pages(struct guest_db *db)
         return SQLITE_IOERR;
     }
     db->journal = journal.fd < 0 ? NULL : &journal.base;
+    set_creation_lock(db, F_WRLCK);
     rc = guest_create_commit(db);
+    set_creation_lock(db, F_UNLCK);
     db->journal = NULL;
     close_if_open(journal.fd);
     return rc;
@@ -166,7 +187,7 @@ static int commit_first(struct guest_db *db)
     if (rc != SQLITE_OK || bytes == 0) {
         return rc;
     }
-    guest_new_begin(&db->fresh, db->path);
+    FAILPOINT("guest.taking");
     err = take_pages(db, bytes);
     rc = db->main->pMethods->xTruncate(db->main, 0);
     if (err != 0) {
@@ -224,7 +245,10 @@ int syscall_db_main_write_first(struct guest_db *db, const void *bytes,
 {
     const sqlite3_io_methods *io = db->main->pMethods;
     int64_t end = offset + (int64_t)len;
+    size_t skip = offset == 0 ? sizeof CREATION_MARK : 0;
     sqlite3_int64 size = 0;
+    bool is_last;
+    int rc;
 
     if (len > WAL_PAGE_SIZE_MAX || !wal_page_size_ok((uint32_t)len)) {
         return SYSCALL_PASS; /* SQLite extends the file */
@@ -238,14 +262,21 @@ int syscall_db_main_write_first(struct guest_db *db, const void *bytes,
     if (offset == 0 && !may_commit(db, bytes, len)) {
         return -EIO;
     }
+    rc = db->fresh.written_end == 0 ? guest_create_mark(db) : SQLITE_OK;
+    if (rc != SQLITE_OK) {
+        return rc == SQLITE_FULL ? -ENOSPC : -EIO;
+    }
     if (end > db->fresh.written_end) {
         db->fresh.written_end = end;
     }
-    if (end != final_size(db, bytes, len, offset) || will_sync(db)) {
+    is_last = end == final_size(db, bytes, len, offset) && !will_sync(db);
+    if (!is_last && offset > 0) {
         return SYSCALL_PASS;
     }
-    return io->xWrite(db->main, bytes, (int)len, offset) == SQLITE_OK &&
-                   commit_first(db) == SQLITE_OK
+    memcpy(db->fresh.covered, bytes, skip);
+    rc = io->xWrite(db->main, (const uint8_t *)bytes + skip, (int)(len - skip),
+                    offset + (int64_t)skip);
+    return rc == SQLITE_OK && (!is_last || commit_first(db) == SQLITE_OK)
                ? SYSCALL_DONE
                : -EIO;
 }

@@ -8,13 +8,15 @@
  *   FCNTL_SYNC sent after all writes, whatever `synchronous` says: the whole
  *              file is proposed, with page 1 saying WAL mode
  *   accepted   the rollback journal is emptied, so that nobody ever rolls back
- *              what the cluster has; then the pages go into the file
+ *              what the cluster has; then the pages go into the file, behind a
+ *              mark that page 1 replaces last (creation_mark.h)
  *   unlock     the node is told and opens the file; SQLite rereads page 1 at
  *              its next transaction and opens the WAL
  *
  * If the proposal fails, SQLite rolls back to a file of 0 bytes, which it still
  * is. If the file cannot be written after the proposal was accepted, it is
- * emptied and the connection to the node dropped: the node then writes it. */
+ * emptied and the connection to the node dropped: the node then writes it. It
+ * also does so if the program dies, and leaves the mark. */
 #include "vfs/client/guest_create.h"
 
 #include <limits.h>
@@ -35,6 +37,7 @@
 #include "vfs/client/guest_private.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_wait.h"
+#include "vfs/shared/creation_mark.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/rights.h"
 
@@ -156,6 +159,31 @@ static int write_page(struct guest_db *db, const struct proposal_page *page,
                                       (sqlite3_int64)(page->number - 1) * size);
 }
 
+int guest_create_mark(struct guest_db *db)
+{
+    static const char start[WAL_PAGE_SIZE_MIN] = CREATION_MARK;
+    int rc = db->main->pMethods->xWrite(db->main, start, sizeof start, 0);
+
+    return rc != SQLITE_OK
+               ? rc
+               : db->main->pMethods->xSync(db->main, SQLITE_SYNC_NORMAL);
+}
+
+/* Writes and syncs all pages but the first. */
+static int write_body(struct guest_db *db, const struct proposal *p,
+                      uint8_t *buffer)
+{
+    int rc = guest_create_mark(db);
+
+    for (uint32_t i = 1; i < p->count && rc == SQLITE_OK; i++) {
+        rc = write_page(db, &p->pages[i], buffer);
+        FAILPOINT("guest.copying");
+    }
+    return rc != SQLITE_OK
+               ? rc
+               : db->main->pMethods->xSync(db->main, SQLITE_SYNC_NORMAL);
+}
+
 static int write_pages(struct guest_db *db, const struct proposal *p)
 {
     uint8_t *buffer = malloc(p->page_size);
@@ -164,10 +192,10 @@ static int write_pages(struct guest_db *db, const struct proposal *p)
     if (db->journal != NULL && rc == SQLITE_OK) {
         rc = db->journal->pMethods->xTruncate(db->journal, 0);
     }
-    /* Page 1 last: until then the file is nothing that SQLite would read. */
-    for (uint32_t i = 1; i <= p->count && rc == SQLITE_OK; i++) {
-        rc = write_page(db, &p->pages[i % p->count], buffer);
+    if (p->count > 1 && rc == SQLITE_OK) {
+        rc = write_body(db, p, buffer);
     }
+    rc = rc != SQLITE_OK ? rc : write_page(db, &p->pages[0], buffer);
     if (rc != SQLITE_OK) {
         db->main->pMethods->xTruncate(db->main, 0);
     }

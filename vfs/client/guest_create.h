@@ -22,6 +22,9 @@ int guest_create_commit(struct guest_db *db);
 /* xUnlock to SHARED or less. */
 void guest_create_unlock(struct guest_db *db);
 
+/* Marks the file as unfinished. Call it before the first page is written. */
+int guest_create_mark(struct guest_db *db);
+
 /* Make the 16 bytes at offset 24 of page 1 look changed, once: SQLite compares
  * them before each transaction, then drops its cache and finds WAL mode. */
 void guest_create_reread(struct guest_db *db, uint8_t *bytes, size_t len,

@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "vfs/client/guest_client.h" /* struct proposal */
+#include "vfs/shared/creation_mark.h"
 
 #define NEW_HEAD_BYTES (4 << 20)
 
@@ -30,6 +31,8 @@ struct guest_new {
     /* The end of the last page that SQLite has written to the file itself
      * (syscall_db_main.c). */
     int64_t written_end;
+    /* The start of that file's page 1, in whose place the file has the mark. */
+    uint8_t covered[sizeof CREATION_MARK];
 };
 
 void guest_new_init(struct guest_new *n);

@@ -17,7 +17,7 @@ struct apply;
 
 enum file_kind {
     FILE_MISSING,
-    FILE_EMPTY,     /* 0 bytes */
+    FILE_EMPTY,     /* 0 bytes, or an unfinished first copy */
     FILE_ROLLBACK,  /* an SQLite database in rollback-journal mode */
     FILE_WAL,       /* an SQLite database in WAL mode */
     FILE_NOT_SQLITE /* something else, or a torn header */
@@ -28,6 +28,11 @@ enum file_kind {
  * must see to it first. ERR_BUSY when this process has it open already, under
  * this name or another. */
 int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size);
+
+/* Returns true if the file has the mark of vfs/shared/creation_mark.h. */
+bool file_is_unfinished(const char *path);
+/* Empties such a file. Returns ERR_BUSY while a program is still writing it. */
+int file_discard_unfinished(const char *path);
 
 /* Turn a rollback-mode database into WAL mode by SQLite itself (a hot journal
  * is rolled back on the way). ERR_BUSY while others use it: nothing changed. */

@@ -15,6 +15,7 @@
 #include "vfs/file/base_files.h"
 #include "vfs/file/image/image_internal.h"
 #include "vfs/file/locked_files.h"
+#include "vfs/shared/creation_mark.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/sqlite_code.h"
 
@@ -61,7 +62,7 @@ int file_classify(const char *path, enum file_kind *kind, uint32_t *page_size)
     if (got < 0 && got != -EINVAL) {
         return got;
     }
-    if (got == 0) {
+    if (got == 0 || creation_mark_is_in(header)) {
         *kind = FILE_EMPTY;
         return 0;
     }
@@ -130,13 +131,13 @@ int file_convert_to_wal(const char *path)
 
 /* All of SQLite's locks at once, or none: asked for one after the other, as
  * SQLite does, the first would refuse a program the next one. They are at these
- * bytes of every database file. */
+ * bytes of every database file, and the creation lock follows them. */
 static int lock_all(int fd)
 {
     struct flock all = {.l_type = F_WRLCK,
                         .l_whence = SEEK_SET,
                         .l_start = 0x40000000,
-                        .l_len = 512};
+                        .l_len = CREATION_LOCK_AT + 1 - 0x40000000};
 
     if (fcntl(fd, F_SETLK, &all) == 0) {
         return 0;
@@ -175,6 +176,19 @@ int file_trim_install(const char *path, uint32_t bytes)
 int file_undo_install(const char *path)
 {
     return file_trim_install(path, 0);
+}
+
+bool file_is_unfinished(const char *path)
+{
+    uint8_t header[DB_HEADER_BYTES] = {0};
+
+    return unlocked_file_read(path, header, sizeof header) > 0 &&
+           creation_mark_is_in(header);
+}
+
+int file_discard_unfinished(const char *path)
+{
+    return file_is_unfinished(path) ? file_trim_install(path, 0) : 0;
 }
 
 /* 1: a database in rollback mode, whose header is now in `header`. */

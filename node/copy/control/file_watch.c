@@ -109,6 +109,9 @@ static void look_for_content(struct database *db)
         if (!job_file_changed(db) && found_file_is_complete(db->path) &&
             copy_claim(db, ACCESS_EXCLUSIVE)) {
             changed_report(db, PATH_FILLED);
+        } else if (db->seen.size > 0 && file_is_unfinished(db->path) &&
+                   copy_claim(db, ACCESS_EXCLUSIVE)) {
+            copy_scan_obsolete(db); /* Its writer has died. */
         }
     } else if (db->files->absent_us == 0) {
         db->files->absent_us = db_now(db);

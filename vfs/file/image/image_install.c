@@ -40,6 +40,7 @@
 #include "vfs/file/image/image_internal.h"
 #include "vfs/file/retired_index.h"
 #include "vfs/file/wal_owner.h"
+#include "vfs/shared/creation_mark.h"
 #include "vfs/shared/db_header.h"
 #include "vfs/shared/sqlite_code.h"
 #include "vfs/shared/wal_format.h"
@@ -173,7 +174,7 @@ static int still_empty(int fd)
     for (size_t i = 0; i < sizeof start && err == 0; i++) {
         err = start[i] != 0 ? ERR_BUSY : 0;
     }
-    return err;
+    return creation_mark_is_in(start) ? 0 : err;
 }
 
 /* The caller releases the lock. */
