@@ -41,6 +41,11 @@ bool child_interrupted(void)
     return interrupted != 0;
 }
 
+void child_forget_interrupt(void)
+{
+    interrupted = 0;
+}
+
 pid_t child_fork(int output)
 {
     pid_t pid;

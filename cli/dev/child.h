@@ -8,6 +8,7 @@
  * and interrupt system calls. */
 void child_catch_signals(void);
 bool child_interrupted(void);
+void child_forget_interrupt(void);
 
 /* As fork(). The child has its own process group, so that Ctrl-C does not reach
  * it, and dies with its parent. It reads /dev/null, and writes to `output`

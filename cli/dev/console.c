@@ -9,11 +9,13 @@
  * identical. */
 #include "cli/dev/console.h"
 
+#include <signal.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/json_fields.h"
 #include "base/limits.h"
 #include "base/path.h"
@@ -29,6 +31,7 @@
 #define BUSY_MS 10000
 #define VERIFY_S 600u
 #define ATTEND_MS 100
+#define TEARDOWN_US 10000000u
 #define INTERRUPTED_STATUS 130
 #define BLANKS " \t\r"
 
@@ -423,7 +426,7 @@ static bool read_line(struct hosts *all, bool had_input,
 static int status_of_programs(const struct hosts *all)
 {
     if (!all->finished) {
-        return all->is_test ? INTERRUPTED_STATUS : 0;
+        return 0;
     }
     for (unsigned i = 0; i < HOSTS; i++) {
         if (all->list[i].exit_status != 0) {
@@ -431,6 +434,19 @@ static int status_of_programs(const struct hosts *all)
         }
     }
     return 0;
+}
+
+/* The suite's teardown may need the nodes. A second signal ends the wait. */
+static void interrupt_suite(struct hosts *all)
+{
+    uint64_t until_us = clock_us() + TEARDOWN_US;
+
+    child_forget_interrupt();
+    kill(all->suite, SIGINT);
+    while (!child_interrupted() && !all->finished && clock_us() < until_us) {
+        (void)hosts_await_input(all, -1, ATTEND_MS);
+        control_serve(all, run_sent);
+    }
 }
 
 int console_run(struct hosts *all)
@@ -463,6 +479,10 @@ int console_run(struct hosts *all)
     }
     if (!terminal && !had_input) {
         (void)await_input(all, -1, false);
+    }
+    if (all->is_test && !all->finished && all->suite > 0) {
+        interrupt_suite(all);
+        return INTERRUPTED_STATUS;
     }
     return had_input ? !succeeded : status_of_programs(all);
 }

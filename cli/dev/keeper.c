@@ -77,8 +77,8 @@ static _Noreturn void keep(pid_t child, const sigset_t *signals)
 
     while (number != END_SIGNAL && !collect_orphans(child)) {
         number = sigwaitinfo(signals, NULL);
-        if (number == SIGTERM) {
-            kill(-child, SIGTERM);
+        if (number == SIGTERM || number == SIGINT) {
+            kill(-child, number);
         }
     }
     end_descendants(child);

@@ -487,6 +487,16 @@ class Suites(DevCase):
         self.assertEqual(self.dev.wait(), 130)
         self.assertLeavesNothing()
 
+    def test_an_interrupted_suite_can_use_the_nodes_for_its_teardown(self):
+        teardown = f"sleep 0.3; {marmot.MARMOT} dev -send 'sql a SELECT 41 + 1'; exit 0"
+        script = f'trap "{teardown}" INT; echo ran; while :; do sleep 0.1; done'
+        self.spawn("-test", "--", "sh", "-c", script)
+        self.expect("ran\n")
+        self.dev.send_signal(signal.SIGINT)
+        self.expect("42\n")
+        self.assertEqual(self.dev.wait(), 130)
+        self.assertLeavesNothing()
+
     def test_a_script_gets_the_output_and_the_status_of_its_commands(self):
         script = """
             say() { echo "$1: [$(marmot dev -send "$1" 2>errors; echo $?)] [$(cat errors)]"; }
