@@ -73,6 +73,7 @@
  * - copy_step() clears the gate's wish for the write lock, so every other user
  *   of the gate follows it.
  * - Change events are captured before the applier overwrites the old pages.
+ * - A file that has become large gets a hash file before its next checkpoint.
  * - Jobs claim the write lock before slot_step() grants it to a session.
  * - Waiting readers are answered after the file has advanced. */
 static void database_step(struct node *n, struct database *db)
@@ -102,9 +103,9 @@ static void database_step(struct node *n, struct database *db)
     proposal_step(db);
     resume_step(db);
     if (db->copy.state == DB_READY) {
+        saved_hashes_step(n, db);
         applier_step(n, db);
         scrub_step(n, db);
-        saved_hashes_step(n, db);
     }
     staging_step(db);
     archiver_step(n, db);

@@ -223,6 +223,17 @@ class LargeDatabaseAfterCrash(RestartCase):
             self.assertSamePages(cluster)
             self.assertEqual(len(list(node.folder.glob("*.before-marmot-*[0-9]"))), saved)
 
+    def test_a_database_that_one_commit_has_made_large_is_not_read(self):
+        cluster = self.large_cluster(2, 1)
+        session = cluster.session(1)
+        self.writes(session, f"INSERT INTO filler VALUES(zeroblob({200 * MIB}))")
+        session.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        session.close()
+        for node in cluster.nodes:
+            self.assertBecomes(lambda node=node: os.path.getsize(node.path() + "-wal") < MIB, True)
+            node.kill()
+            self.assertLess(self.start_and_count(node), 100 * MIB)
+
     def test_a_database_that_has_grown_large_is_not_read(self):
         cluster = self.large_cluster(1, 2, flags=("-max-log-bytes", "2MiB", "-shards", "1"))
         node, session = cluster[1], cluster.session(1)
