@@ -95,6 +95,8 @@ struct node {
     _Atomic bool stopping; /* Long jobs read it too. */
     bool ready_said;
     struct list large_txns; /* large/files.c */
+    /* large/retention.c keeps this many bytes for hosts that are down. */
+    uint64_t absent_parts_bytes;
     bool sessions_closed, groups_stopped;
     uint64_t stop_at_us;     /* sessions may finish until then */
     bool stop_delayed;       /* admin/stop_delay.c is waiting. */

@@ -21,6 +21,7 @@
 struct census {
     unsigned voters;
     unsigned hosts;   /* These host the database, or may. */
+    unsigned present; /* These hosts are connected. */
     unsigned have;    /* These have synced the transaction. */
     unsigned reached; /* These have it, and are connected. */
     unsigned cut_off; /* These are connected, and need a copy, not the log. */
@@ -42,6 +43,7 @@ static struct census count(const struct node *n, unsigned group,
     for (unsigned i = 0; i < c.voters; i++) {
         struct durable d = durable_of(n, group, m, ids[i]);
         c.hosts += d.state != DURABLE_NOT_HOSTED;
+        c.present += d.state != DURABLE_NOT_HOSTED && member_reached(n, ids[i]);
         c.unknown += d.state == DURABLE_UNKNOWN;
         if (d.state == DURABLE_SYNCED && d.synced >= txid) {
             c.have++;
@@ -90,6 +92,15 @@ bool redundancy_is_enough(const struct node *n, unsigned group,
         return false;
     }
     return c.have > c.voters / 2 || (c.have > 0 && c.have == c.hosts);
+}
+
+bool redundancy_awaits_absent_host(const struct node *n, unsigned group,
+                                   const struct machine_db *m, uint64_t txid)
+{
+    struct census c = count(n, group, m, txid);
+
+    return c.reached > 0 && c.reached == c.present &&
+           !redundancy_is_enough(n, group, m, txid);
 }
 
 /* The log completes a second copy only if two files reach its start, or may. A
@@ -304,9 +315,11 @@ bool redundancy_refuses_writes(const struct node *n, const struct database *db)
         n->env.voters < 2 || groups_voters(n->groups, db->group, ids) < 2) {
         return false;
     }
-    if (groups_log_bytes(n->groups) >=
+    if (groups_log_bytes(n->groups) + n->absent_parts_bytes >=
             o->max_log_bytes + o->absent_log_bytes / 8 * 7 &&
-        count(n, db->group, m, m->filed.wanted).reached < 2) {
+        (count(n, db->group, m, m->filed.wanted).reached < 2 ||
+         (m->filed.large > m->filed.txid &&
+          redundancy_awaits_absent_host(n, db->group, m, m->filed.large)))) {
         return true;
     }
     if (is_shard_full(n, db->group)) {

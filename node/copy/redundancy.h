@@ -17,6 +17,11 @@
 bool redundancy_is_enough(const struct node *n, unsigned group,
                           const struct machine_db *m, uint64_t txid);
 
+/* Returns true if all connected hosts have transaction `txid`, and only the
+ * return of another one would make that enough. */
+bool redundancy_awaits_absent_host(const struct node *n, unsigned group,
+                                   const struct machine_db *m, uint64_t txid);
+
 /* Returns true if the log must keep m->filed.wanted, however large it is. */
 bool redundancy_pins_log(const struct node *n, unsigned group,
                          const struct machine_db *m);

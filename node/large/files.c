@@ -266,9 +266,10 @@ void large_fail(struct large_txn *t, int error)
     char path[PARTS_PATH_BYTES];
 
     log_warn("parts_failed",
-             "path=%s why=\"%s: this node cannot store a large transaction. It "
-             "fails unless a majority can. Check the disk and its free space\"",
-             parts_file_path(&t->file, true, path), err_str(error));
+             "path=%s why=\"%s: this node cannot store a large transaction, "
+             "which %s. Check the disk and its free space\"",
+             parts_file_path(&t->file, true, path), err_str(error),
+             t->proposer != NULL ? "therefore fails" : "needs a majority");
     t->error = error;
     end(t, PARTS_FAILED);
 }

@@ -8,6 +8,9 @@
  * 3. The log could drop the transaction (node/copy/redundancy.h), and neither
  *    the local database file nor a peer still uses the parts.
  *
+ * The files that wait for an absent host count toward -absent-log-bytes. At
+ * that bound, writers stop, or with "-single-copy warn" the files are deleted.
+ *
  * If a proposer dies before it sends its entry, the files therefore stay until
  * the database's next commit. */
 #include "node/catalog/db_group.h"
@@ -55,17 +58,23 @@ static bool is_needed_here(const struct large_txn *t, unsigned shard,
 }
 
 static bool is_settled(const struct large_txn *t, unsigned shard,
-                       const struct machine_db *m)
+                       const struct machine_db *m, uint64_t *absent_bytes)
 {
+    const struct node *n = t->node;
     uint64_t txid = t->file.id.txid;
+    bool may_drop =
+        m->filed.txid >= txid || redundancy_is_enough(n, shard, m, txid);
 
-    return !is_being_copied(t) && !is_needed_here(t, shard, m) &&
-           (m->filed.txid >= txid ||
-            redundancy_is_enough(t->node, shard, m, txid));
+    if (!may_drop && redundancy_awaits_absent_host(n, shard, m, txid)) {
+        *absent_bytes += t->bytes;
+        may_drop = !n->options->refuse_single_copy &&
+                   n->absent_parts_bytes >= n->options->absent_log_bytes;
+    }
+    return may_drop && !is_being_copied(t) && !is_needed_here(t, shard, m);
 }
 
 /* Returns true if the file has been deleted. */
-static bool review_complete(struct large_txn *t)
+static bool review_complete(struct large_txn *t, uint64_t *absent_bytes)
 {
     struct shard_match found;
     enum db_whereabouts where =
@@ -78,7 +87,7 @@ static bool review_complete(struct large_txn *t)
     if (has_lost(t, found.m)) {
         return large_delete_file(t);
     }
-    if (!is_settled(t, found.shard->group, found.m)) {
+    if (!is_settled(t, found.shard->group, found.m, absent_bytes)) {
         return false;
     }
     redundancy_forget(t->node, found.shard->group, found.m, t->file.id.txid);
@@ -86,7 +95,7 @@ static bool review_complete(struct large_txn *t)
 }
 
 /* Returns true if the record is no longer needed. */
-static bool review(struct large_txn *t)
+static bool review(struct large_txn *t, uint64_t *absent_bytes)
 {
     bool is_unused = large_now(t) - t->used_us >= UNUSED_US;
 
@@ -96,23 +105,25 @@ static bool review(struct large_txn *t)
     if (t->proposer != NULL) {
         return false;
     }
-    return t->state == PARTS_COMPLETE ? review_complete(t)
+    return t->state == PARTS_COMPLETE ? review_complete(t, absent_bytes)
                                       : is_unused && large_delete_file(t);
 }
 
 void large_tick(struct node *n)
 {
     struct list *all = &n->large_txns;
+    uint64_t absent_bytes = 0;
 
     for (struct list *l = all->next, *next; l != all && large_may_work(n);
          l = next) {
         struct large_txn *t = LIST_ENTRY(l, struct large_txn, link);
 
         next = l->next;
-        if (review(t)) {
+        if (review(t, &absent_bytes)) {
             large_free(t);
         } else {
             large_report(t);
         }
     }
+    n->absent_parts_bytes = absent_bytes;
 }

@@ -27,12 +27,14 @@ void large_progress(const struct database *db, char *out, size_t size)
 
         say("stored on a majority", c.majority_bytes, p->complete ? c.bytes : 0,
             out, size);
+    } else if (p != NULL && p->large != NULL && !p->chained) {
+        snprintf(out, size, "a large commit is being written on other hosts");
     } else if (db->stats.large.is_applying) {
         say("written to the file", db->stats.large.done, db->stats.large.total,
             out, size);
     } else if (next != NULL && next->large.state == PENDING_LOADING) {
         snprintf(out, size, "a large commit is being verified");
-    } else if (pending_awaits_parts(db) && (p == NULL || !p->accepted)) {
+    } else if (pending_awaits_parts(db)) {
         say("copied to this node", db->stats.large.done, db->stats.large.total,
             out, size);
     }

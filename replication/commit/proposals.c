@@ -348,7 +348,7 @@ static void step_one(struct database *db, struct proposal *p, uint64_t t)
 static const char *refusal_text(const struct proposal *p)
 {
     if (p->lacks_space) {
-        return "a majority of the voters cannot store the transaction. Free "
+        return "this node or a majority cannot store the transaction. Free "
                "some disk space on the nodes that log parts_failed";
     }
     switch (p->bad_reason) {

@@ -159,7 +159,12 @@ static uint64_t at_work_us(const struct database *db, uint64_t now)
 {
     const struct gate *g = &db->copy.gate;
     const struct pending *next = pending_first(db);
+    const struct proposal *own = db->proposal;
 
+    /* Its program waits for the other hosts, and then publishes it. */
+    if (own != NULL && own->accepted && own->large != NULL) {
+        return now - own->accepted_us;
+    }
     if (next != NULL && next->large.state == PENDING_LOADING) {
         return now - next->large.since_us;
     }

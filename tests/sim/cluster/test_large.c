@@ -218,6 +218,57 @@ static void a_host_is_not_removed_while_only_its_file_has_it(void **state)
     sim_free(s);
 }
 
+/* Node A commits without node B, and the bound then drops to what is kept. */
+static struct sim *fill_the_bound(bool refuse)
+{
+    struct sim *s = start_large(true, MUTANT_NONE);
+
+    for (unsigned i = A; i <= C; i++) {
+        s->nodes[i].node.own_options.refuse_single_copy = refuse;
+    }
+    node_kill(&s->nodes[B], true);
+    assert_true(write_until(s, &s->report.large));
+    pass(s, 5 * SECOND);
+    assert_false(
+        redundancy_refuses_writes(&s->nodes[A].node, node_db(&s->nodes[A], 0)));
+    for (unsigned i = A; i <= C; i += C) {
+        struct node *n = &s->nodes[i].node;
+
+        assert_true(n->absent_parts_bytes > 0);
+        n->own_options.max_log_bytes = groups_log_bytes(n->groups) + 1;
+        n->own_options.absent_log_bytes = n->absent_parts_bytes;
+    }
+    return s;
+}
+
+static void parts_for_an_absent_host_stop_writers_at_the_bound(void **state)
+{
+    struct sim *s = fill_the_bound(true);
+
+    (void)state;
+    assert_true(
+        redundancy_refuses_writes(&s->nodes[A].node, node_db(&s->nodes[A], 0)));
+    pass(s, 5 * SECOND);
+    assert_true(parts_files_count(&s->nodes[C]) > 0);
+    node_start(&s->nodes[B]);
+    assert_converges(s);
+    assert_true(write_until(s, &s->report.large));
+    sim_free(s);
+}
+
+static void with_warn_they_are_deleted_at_the_bound_instead(void **state)
+{
+    struct sim *s = fill_the_bound(false);
+
+    (void)state;
+    pass(s, 3 * SECOND);
+    for (unsigned i = A; i <= C; i += C) {
+        assert_int_equal(parts_files_count(&s->nodes[i]), 0);
+        assert_true(redundancy_single_copies(&s->nodes[i].node, NULL, 0) > 0);
+    }
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -229,6 +280,8 @@ int main(void)
         cmocka_unit_test(a_fetch_without_a_source_ends_when_the_parts_arrive),
         cmocka_unit_test(it_fails_if_a_majority_cannot_apply_it),
         cmocka_unit_test(a_host_is_not_removed_while_only_its_file_has_it),
+        cmocka_unit_test(parts_for_an_absent_host_stop_writers_at_the_bound),
+        cmocka_unit_test(with_warn_they_are_deleted_at_the_bound_instead),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
