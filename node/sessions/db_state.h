@@ -16,9 +16,10 @@ struct db_freshness {
     uint64_t next_us, next_txid;
     /* Programs want this age at most, and last said so at `wanted_us`. */
     uint64_t age_us, wanted_us;
-    struct list waiting; /* In its shard's list while it needs a new proof. */
-    struct list behind;  /* In its shard's list while the file is behind. */
-    uint64_t behind_us;  /* The shard's proof when the file fell behind. */
+    uint64_t highest_txid; /* The file has had it since it was last current. */
+    struct list waiting;   /* In its shard's list while it needs a new proof. */
+    struct list behind;    /* In its shard's list while the file is behind. */
+    uint64_t behind_us;    /* The shard's proof when the file fell behind. */
 };
 
 #endif

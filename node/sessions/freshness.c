@@ -39,6 +39,23 @@ void freshness_find_txid(struct database *db, struct session *s)
     }
 }
 
+static bool is_behind(const struct database *db)
+{
+    return !database_is_empty(db) &&
+           (!is_located(db) || db->copy.state != DB_READY ||
+            db->copy.at.position.txid < db->m->position.txid);
+}
+
+/* A lost file is rebuilt from the log, and passes through its old versions. */
+static bool has_gone_back(struct database *db)
+{
+    struct db_freshness *f = db->freshness;
+    uint64_t txid = db->copy.at.position.txid;
+
+    f->highest_txid = is_behind(db) ? MAX(f->highest_txid, txid) : txid;
+    return txid < f->highest_txid;
+}
+
 static void reach_next(struct database *db)
 {
     struct db_freshness *f = db->freshness;
@@ -54,6 +71,11 @@ static void advance(struct database *db, uint64_t confirmed_us)
 {
     struct db_freshness *f = db->freshness;
 
+    if (has_gone_back(db)) {
+        f->fresh_us = f->behind_us = f->next_us = 0;
+        slot_set_fresh(db->slot, 0);
+        return;
+    }
     if (!is_located(db) || db->copy.state != DB_READY) {
         f->next_us = 0;
         return;
@@ -89,13 +111,6 @@ static void serve_demand(struct group_state *g, struct database *db)
     }
 }
 
-static bool is_behind(const struct database *db)
-{
-    return !database_is_empty(db) &&
-           (!is_located(db) || db->copy.state != DB_READY ||
-            db->copy.at.position.txid < db->m->position.txid);
-}
-
 void freshness_step(struct node *n, struct database *db)
 {
     struct db_freshness *f = db->freshness;
@@ -108,7 +123,8 @@ void freshness_step(struct node *n, struct database *db)
     } else if (list_empty(&f->behind)) {
         /* Unless the file is new, it was up to date when that proof was
          * confirmed. */
-        f->behind_us = db->copy.located ? g->read->confirmed_us : 0;
+        f->behind_us =
+            db->copy.located && !has_gone_back(db) ? g->read->confirmed_us : 0;
         list_push(&g->read->behind, &f->behind);
     }
 }

@@ -8,6 +8,8 @@
 #include <string.h>
 
 #include "node/copy/redundancy.h"
+#include "node/sessions/freshness.h"
+#include "replication/lease/lease.h"
 #include "tests/sim/cluster/calm.h"
 #include "tests/sim/parts_files.h"
 #include "wire/extension.h"
@@ -218,6 +220,33 @@ static void a_host_is_not_removed_while_only_its_file_has_it(void **state)
     sim_free(s);
 }
 
+static void a_file_that_is_being_rebuilt_is_not_fresh(void **state)
+{
+    struct sim *s = start_large(false, MUTANT_NONE);
+    struct node *n = &s->nodes[C].node;
+    struct file_state other;
+    uint64_t moment_us;
+
+    (void)state;
+    assert_true(write_until(s, &s->report.large));
+    parts_files_check_gone(s);
+    moment_us = lease_clock_us(&n->env);
+    while (!freshness_of_replicated(n, moment_us, NULL, 0)) {
+        pass(s, MS);
+    }
+    pages_fill(s, &other);
+    fault_overwrite(file_of(s, C), &other);
+    for (unsigned i = 0; i < 60000 && txid_of(s, C) == txid_of(s, A); i++) {
+        pass(s, MS);
+    }
+    pass(s, SECOND);
+    assert_true(txid_of(s, C) < txid_of(s, A));
+    assert_false(freshness_of_replicated(n, moment_us, NULL, 0));
+    assert_converges(s);
+    assert_true(freshness_of_replicated(n, moment_us, NULL, 0));
+    sim_free(s);
+}
+
 /* Node A commits without node B, and the bound then drops to what is kept. */
 static struct sim *fill_the_bound(bool refuse)
 {
@@ -280,6 +309,7 @@ int main(void)
         cmocka_unit_test(a_fetch_without_a_source_ends_when_the_parts_arrive),
         cmocka_unit_test(it_fails_if_a_majority_cannot_apply_it),
         cmocka_unit_test(a_host_is_not_removed_while_only_its_file_has_it),
+        cmocka_unit_test(a_file_that_is_being_rebuilt_is_not_fresh),
         cmocka_unit_test(parts_for_an_absent_host_stop_writers_at_the_bound),
         cmocka_unit_test(with_warn_they_are_deleted_at_the_bound_instead),
     };
