@@ -161,12 +161,20 @@ bool member_file_propose(struct node *n, struct database *db,
     return true;
 }
 
-static void remove_file(const struct options *o, const char *name)
+/* The hashes describe the file, whatever database it is going to follow. */
+static void remove_record(const struct options *o, const char *name)
 {
     char path[MEMBER_PATH_BYTES];
 
     member_record_path(o->raft_path, name, path);
     unlink(path);
+}
+
+static void remove_file(const struct options *o, const char *name)
+{
+    char path[MEMBER_PATH_BYTES];
+
+    remove_record(o, name);
     member_record_hashes_path(o->raft_path, name, path);
     unlink(path);
 }
@@ -195,7 +203,7 @@ void member_file_dropped(struct node *n, struct database *db)
 void member_file_withdraw(const struct node *n, struct database *db)
 {
     if (!uuid_is_none(&db->proposed)) {
-        remove_file(n->options, db->name);
+        remove_record(n->options, db->name);
         db->proposed = (struct uuid){{0}};
     }
 }
@@ -204,7 +212,7 @@ void member_file_withdraw(const struct node *n, struct database *db)
 void member_file_disregard(const struct node *n, struct database *db)
 {
     if (db->import == NULL) {
-        remove_file(n->options, db->name);
+        remove_record(n->options, db->name);
     }
     db->follows = (struct uuid){{0}};
     copy_recorded(db, &(struct copy_record){0});

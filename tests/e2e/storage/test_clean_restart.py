@@ -194,6 +194,19 @@ class LargeDatabaseAfterCrash(RestartCase):
             node.kill()
             self.assertLess(self.start_and_count(node), 64 * MIB)
 
+    def test_a_node_whose_enrollment_lost_keeps_its_hashes(self):
+        """Both nodes have read the same file when they find a majority."""
+        with mock.patch.object(marmot, "FAST_FOLDER", None):
+            cluster = self.cluster(2, start=False)
+        marmot.make_database(cluster[1].path(), f"CREATE TABLE t AS SELECT zeroblob({66 * MIB})")
+        shutil.copy(cluster[1].path(), cluster[2].path())
+        for node in cluster.nodes:
+            self.assertBecomes((node.start().raft / "main.hashes").exists, True)
+            node.kill()
+        for node in cluster.start().nodes:
+            node.wait_log(r"\bready db=main\b")
+            self.assertTrue((node.raft / "main.hashes").exists())
+
     def test_a_wrong_hash_is_not_used(self):
         node = self.crashed_node()
         with open(self.hashes, "r+b") as file:
