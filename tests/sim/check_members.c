@@ -387,6 +387,22 @@ bool check_followed(struct sim *s)
     return true;
 }
 
+unsigned check_shard_voters(struct sim *s, unsigned group)
+{
+    struct conf newest = {0}, conf;
+
+    for (unsigned i = 0; i < SIM_NODES_MAX; i++) {
+        struct sim_node *n = &s->nodes[i];
+
+        if (sim_core(n, group) != NULL &&
+            conf_before(n, group, UINT64_MAX, &conf) &&
+            conf.index > newest.index) {
+            newest = conf;
+        }
+    }
+    return newest.index != 0 ? voters(&newest, NULL) : check_voters(s);
+}
+
 unsigned check_voters(struct sim *s)
 {
     const struct registry *r = check_registry(s);

@@ -378,7 +378,7 @@ static void take(struct sim *s, struct model_db *m, unsigned group,
         file_put_entry(&m->now, p->bytes, p->len);
     }
     if (e->large.parts != 0) {
-        parts_files_accept(s, m, e);
+        parts_files_accept(s, m, group, e);
     }
     file_put_entry(&m->now, bytes, len);
     m->now.sum = file_sum(&m->now);

@@ -117,7 +117,7 @@ void *sim_mmap(void *at, size_t len, int protection, int flags, int fd,
     return copy;
 }
 
-void parts_files_accept(struct sim *s, struct model_db *m,
+void parts_files_accept(struct sim *s, struct model_db *m, unsigned group,
                         const struct entry_txn *e)
 {
     struct parts_id id = parts_id_of(&e->db, e->base.txid + 1, &e->token);
@@ -129,7 +129,7 @@ void parts_files_accept(struct sim *s, struct model_db *m,
     }
     w->is_accepted = true;
     s->report.large++;
-    if (holders < (check_voters(s) > 1 ? 2u : 1u)) {
+    if (holders < (check_shard_voters(s, group) > 1 ? 2u : 1u)) {
         violation(s,
                   "%s: transaction %" PRIu64
                   " is accepted, and only %u disks have its pages",

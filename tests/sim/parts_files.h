@@ -6,7 +6,7 @@
 
 /* Applies the parts that the proposer of `e` has written to the model, and
  * checks that enough disks have them. */
-void parts_files_accept(struct sim *s, struct model_db *m,
+void parts_files_accept(struct sim *s, struct model_db *m, unsigned group,
                         const struct entry_txn *e);
 /* Returns the number of parts files in the node's Raft directory. */
 unsigned parts_files_count(const struct sim_node *n);

@@ -577,6 +577,8 @@ const struct registry *check_registry(struct sim *s);
 bool check_followed(struct sim *s);
 /* So many voters should be there. */
 unsigned check_voters(struct sim *s);
+/* Returns the number of voters in the shard's newest configuration. */
+unsigned check_shard_voters(struct sim *s, unsigned group);
 
 /* ---- operator.c ---------------------------------------------------------- */
 
