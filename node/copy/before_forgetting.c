@@ -428,16 +428,22 @@ static bool waits_for_others(struct node *n, unsigned group)
     return false;
 }
 
-/* A synced file can be lost and rebuilt from the log while the snapshot waits
- * for other files. Returns true if a file must therefore be synced again. */
+/* While the snapshot waits for other files, a file can be attached, or lost and
+ * rebuilt from the log. Returns true if such a file must be synced. */
 static bool want_rebuilt_files(struct node *n, unsigned group)
 {
     bool any = false;
 
     for_each_in_shard (db, n, group) {
-        if (db->m != NULL && db->m->filed.wanted > 0 && !copy_is_leaving(db) &&
-            !db->forgetting.note &&
-            db->copy.durable.txid < db->forgetting.upto.txid) {
+        if (db->m == NULL || db->m->filed.wanted == 0 || copy_is_leaving(db) ||
+            db->forgetting.note) {
+            continue;
+        }
+        if (db->copy.located &&
+            db->forgetting.upto.txid < db->m->filed.wanted) {
+            db->forgetting.upto = db->m->position;
+        }
+        if (db->copy.durable.txid < db->forgetting.upto.txid) {
             db->forgetting.wanted = any = true;
             node_wake(n, db);
         }

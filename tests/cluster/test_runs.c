@@ -86,6 +86,19 @@ static void what_came_from_another_group_is_dropped(void **state)
     }
 }
 
+/* In this run a node attaches a database while its snapshot waits, applies a
+ * large transaction, and is killed. */
+static void a_snapshot_waits_for_a_file_attached_meanwhile(void **state)
+{
+    struct sim_plan plan = sim_plan_of(504);
+    struct sim_report r = sim_run(&plan);
+
+    (void)state;
+    if (r.violated) {
+        fail_msg("%s", r.why);
+    }
+}
+
 static void nothing_is_lost_when_jobs_pause(void **state)
 {
     uint64_t pauses = 0;
@@ -239,6 +252,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_is_lost_in_many_runs),
         cmocka_unit_test(what_came_from_another_group_is_dropped),
+        cmocka_unit_test(a_snapshot_waits_for_a_file_attached_meanwhile),
         cmocka_unit_test(nothing_is_lost_when_jobs_pause),
         cmocka_unit_test(nothing_is_lost_when_copies_are_slow),
         cmocka_unit_test(nothing_is_lost_when_sessions_pass_turns),
