@@ -2,8 +2,7 @@
  * if the file cannot be opened. On a worker thread, the job does the following:
  *
  * 1. Classify the file, and empty it if a program has left it unfinished.
- *    Convert it from rollback mode to WAL mode if the caller has asked for
- * that.
+ *    Convert it from rollback mode to WAL mode if the caller wants that.
  * 2. Open a file in WAL mode. A file that no node has served yet is validated,
  *    and one that the cluster may import is synced.
  * 3. If an earlier sync has failed, write the files again.
