@@ -105,13 +105,13 @@ class Application:
             ).stdout
 
     def pid(self, name):
-        """Returns the process of a unit, or 0."""
+        """Returns the process of a unit, or None. A signal to 0 would reach the whole test run."""
         try:
             pid = int((self.env["UNITS"] / f"{name}.service.pid").read_text())
             stat = pathlib.Path(f"/proc/{pid}/stat").read_text()
         except (FileNotFoundError, ProcessLookupError):
-            return 0
-        return pid if stat.rpartition(") ")[2][0] != "Z" else 0
+            return None
+        return pid if stat.rpartition(") ")[2][0] != "Z" else None
 
     def running(self):
         return [name for name in ("web", "worker") if self.pid(name)]
@@ -131,4 +131,4 @@ class Application:
         if self.process is not None and self.process.poll() is None:
             send([self.process.pid, *descendants(self.process.pid)], signal.SIGKILL)
             self.process.wait()
-        send([self.pid(name) for name in self.running()], signal.SIGKILL)
+        send(filter(None, map(self.pid, ("web", "worker"))), signal.SIGKILL)

@@ -277,7 +277,7 @@ class Health(Companions):
 
         def serves_again():
             verdict = health(cluster[2])[1]
-            if first.pid("web") in (0, hung):
+            if first.pid("web") in (None, hung):
                 self.assertNotEqual(verdict, "healthy")
                 return False
             return health(cluster[1]) == (200, "healthy")

@@ -217,7 +217,7 @@ class Connected(Failures):
         self.assertEqual(app.pid("web"), first)
         node.start("-config", node.folder / "marmot.conf").wait_ready()
         self.assertBecomes(lambda: pane.ask(node, "/health").status, 200)
-        self.assertNotIn(app.pid("web"), (first, 0))
+        self.assertNotIn(app.pid("web"), (first, None))
         self.assertEqual(app.pid("worker"), worker)
         self.assertTrue(lines.with_suffix(".stopped").exists())
         self.assertRegex(conditions(node)["program-restarted"], "web.service was restarted")
