@@ -2,7 +2,7 @@
  * node/options/table.c has the flags of a node.
  *
  * cli.c parses the command line by these rows. `marmot help` prints them, and
- * the completion, the manual page and docs/REFERENCE.md come from its output.
+ * the completion, the manual page and REFERENCE.md come from its output.
  * Texts are plain sentences: flags, commands and WORDS for values are set
  * apart by how they are written. */
 #ifndef CLI_COMMANDS_H

@@ -100,7 +100,7 @@ static bool protect_old(struct restore *r)
 
 /* ---- as one transaction -------------------------------------------------- */
 
-/* Only the last step commits. docs/GUARANTEES.md, "When COMMIT fails", says
+/* Only the last step commits. GUARANTEES.md, "When COMMIT fails", says
  * which errors prove that it did not. */
 static void commit_pages(struct restore *r, sqlite3_backup *b)
 {

@@ -1,4 +1,4 @@
-# A follower beside an application that only reads. See docs/COPIES.md.
+# A follower beside an application that only reads. See docs/guides/COPIES.md.
 #     make image
 #     marmot follow-token -o container/token web shop.db     # on a member
 #     docker compose -f container/compose-follower.yaml up -d

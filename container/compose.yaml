@@ -5,7 +5,7 @@
 #     podman-compose -f container/compose.yaml exec db2 marmot status
 # Run commands in a node's container, which has the key of its control pane.
 # To reach the dashboard from outside, set AUTH_KEY and MARMOT_BIND_PANE, and
-# publish that port. See docs/CONTAINERS.md and docs/reference/ACCESS.md.
+# publish that port. See docs/guides/CONTAINERS.md and docs/reference/ACCESS.md.
 name: marmot
 
 x-node: &node

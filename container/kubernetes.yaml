@@ -1,7 +1,7 @@
 # scripts/manifest generates this file from container/chart.
 # Replace the images "marmot" and "shop", the command "shop" and the port 8000.
 # It keeps the label app=shop of earlier versions, which no other Service may select.
-# docs/KUBERNETES.md has the steps.
+# docs/guides/KUBERNETES.md has the steps.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,4 +1,4 @@
-# Prometheus alert rules for Marmot. docs/reference/MONITORING.md describes the setup.
+# Prometheus alert rules for Marmot. docs/guides/MONITORING.md describes the setup.
 #
 # The labels job and namespace identify a cluster. A target counts as a node if
 # it had a node's metrics within the last day, and as a follower if it had a follower's.

@@ -1,4 +1,4 @@
-# docs/KUBERNETES.md explains how to use these values.
+# docs/guides/KUBERNETES.md explains how to use these values.
 
 # Required: the application's image, its whole command, and the TCP port that it
 # listens on. The command replaces the image's ENTRYPOINT and CMD.

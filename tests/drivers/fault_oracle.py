@@ -5,7 +5,7 @@ program has reported, and decides which rows the request may have:
 
     committed   The program answered `ok`. All rows exist, with the id that it got.
     failed      The program reported an error, or rolled back. No row exists.
-    unknown     The error means an unknown outcome (docs/GUARANTEES.md), or the program
+    unknown     The error means an unknown outcome (GUARANTEES.md), or the program
                 exited before it answered. All rows exist, or none.
 
 If an error says "(audited)", the program has written one more row after its COMMIT failed,

@@ -40,6 +40,7 @@ class Service(Case):
             "lib/marmot/libmarmot-preload.so",
             "share/man/man1/marmot.1",
             "share/man/man5/marmot.conf.5",
+            "share/doc/marmot/docs/guides/COPIES.md",
             "share/doc/marmot/docs/reference/PATHS.md",
             "share/doc/marmot/docs/internals/FORMATS.md",
             "share/bash-completion/completions/marmot",

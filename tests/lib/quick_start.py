@@ -8,7 +8,8 @@ import marmot
 
 PIP, LINK = manual.steps("EXTENSION.md#quick-start")
 (NPM,) = manual.steps("EXTENSION.md#nodejs")
-(SELECT,) = re.findall(r"`(sql .+?)`", (marmot.ROOT / "docs/EXTENSION.md").read_text("utf-8"))
+PAGE = marmot.ROOT / "docs/guides/EXTENSION.md"
+(SELECT,) = re.findall(r"`(sql .+?)`", PAGE.read_text("utf-8"))
 SLOW_SECONDS = 600
 
 

@@ -1,4 +1,4 @@
-"""The programs of docs/CHANGE-EVENTS.md, as they are typed from there."""
+"""The programs of docs/guides/CHANGE-EVENTS.md, as they are typed from there."""
 
 import re
 import sqlite3
@@ -18,7 +18,7 @@ class Recipes(Case):
     def start(self):
         """A node with the three programs, for a database that is older."""
         cluster = self.cluster(1, start=False)
-        node, text = cluster[1], (marmot.ROOT / "docs/CHANGE-EVENTS.md").read_text()
+        node, text = cluster[1], (marmot.ROOT / "docs/guides/CHANGE-EVENTS.md").read_text()
         marmot.make_database(node.path(), ARTICLES)
         programs = re.findall(
             r"^```python\n# /srv/(\S+)\n(.*?)^```", text, re.DOTALL | re.MULTILINE

@@ -121,7 +121,7 @@ class Monitoring(FollowerCase):
 
     def test_the_alert_rules_name_real_metrics_and_conditions(self):
         rules = (marmot.ROOT / "container/chart/prometheus-alerts.yaml").read_text()
-        manual = (marmot.ROOT / "docs/reference/MONITORING.md").read_text()
+        manual = (marmot.ROOT / "docs/guides/MONITORING.md").read_text()
         cluster = self.sources()
         metrics = ask(cluster[1], "/metrics").body.decode()
         metrics += self.following(cluster).get("/metrics")[1]
