@@ -14,10 +14,8 @@ SLOW_SECONDS = 600
 
 
 class QuickStart:
-    """`temporary` is the TMPDIR of the terminal, which replaces /tmp in the commands."""
-
-    def __init__(self, terminal, temporary="/tmp"):
-        self.terminal, self.temporary = terminal, temporary
+    def __init__(self, terminal):
+        self.terminal = terminal
 
     def type(self, command):
         """Waits long enough for an installer or a compiler."""
@@ -39,7 +37,9 @@ class QuickStart:
         self.type("exec 3>&-; wait $dev")
 
     def link(self):
-        self.type(LINK.commands[0].replace("/tmp/", f"{self.temporary}/"))
+        """Puts the directory that marmot dev has printed into the page's command."""
+        printed = re.search(r"^a +(\S+)/a/data/", self.type("cat $log"), re.MULTILINE)[1]
+        self.type(LINK.commands[0].replace("/tmp/marmot-dev-XXXXXX", printed))
 
     def prompt(self, line):
         self.type(f"echo {shlex.quote(line)} >&3")

@@ -26,7 +26,10 @@ class Examples(unittest.TestCase):
         directory = tempfile.TemporaryDirectory(prefix="marmot-examples-")
         cls.addClassCleanup(directory.cleanup)
         cls.top = pathlib.Path(directory.name)
-        packages.pack(cls.top)
+        wheel, npm_package = packages.pack(cls.top)
+        # As in build/dist, each package has a CPU in its name, and one wheel does not fit.
+        npm_package.rename(cls.top / npm_package.name.replace("-local.", "-amd64."))
+        os.link(wheel, cls.top / re.sub(r"linux_\w+", "linux_s390x", wheel.name))
         tools = packages.node_tools()
         environment = marmot.environment(
             False,
@@ -36,7 +39,7 @@ class Examples(unittest.TestCase):
         )
         terminal = manual.Reader(cwd=cls.top, env=environment)
         cls.addClassCleanup(terminal.close)
-        cls.guide = quick_start.QuickStart(terminal, cls.top)
+        cls.guide = quick_start.QuickStart(terminal)
         cls.type, cls.save = cls.guide.type, cls.guide.save
         cls.type(f"echo {{}} >package.json; {quick_start.NPM.commands[0]}")
         cls.type(f"{marmot.PYTHON} -m venv venv && . venv/bin/activate")

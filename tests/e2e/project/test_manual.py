@@ -74,11 +74,17 @@ class Typed(MachineCase):
         self.follow("PRELOAD.md#start-a-node")
         self.follow("PRELOAD.md#ld_preload")
         self.follow("PRELOAD.md#marmot-run")
-        self.assertComes("app.db", "SELECT a FROM t", ["1", "2"])
-        position = self.type(f"{SQLITE} app.db 'PRAGMA marmot_position'")
+        self.assertComes("/tmp/app.db", "SELECT a FROM t", ["1", "2"])
+        position = self.type(f"{SQLITE} /tmp/app.db 'PRAGMA marmot_position'")
         self.assertRegex(position, r"^2:")  # none went past the node
         (report,) = self.follow("PRELOAD.md#check-a-program")
         self.assertRegex(report, "works .* Marmot's VFS, with group commit")
+        self.assertEqual(self.type(f"{SQLITE} /tmp/app.db \"PRAGMA marmot_wait='now'\""), "ok\n")
+        self.reader.running[0].terminate()
+        self.assertEqual(self.type("rm -r /tmp/app.db*; ls -A /tmp . | xargs"), ".: build /tmp:\n")
+
+    def test_the_readme_crashes_a_host(self):
+        self.follow("README.md#crash-a-host")
 
     def test_the_readme_writes_in_two_ways_and_reads_a_replica(self):
         *steps, read, clean_up = manual.steps("README.md#use-your-own-program")
@@ -93,13 +99,24 @@ class Typed(MachineCase):
         for running in reversed(self.reader.running):
             running.terminate()
         clean_up.run_with(self.type)
-        self.assertEqual(self.type("find /tmp -name 'app*' -o -name 'replica*'"), "")
+        self.assertEqual(self.type("ls -A /tmp; test ! -e ~/app.token"), "")
 
-    def test_a_follower_and_its_revocation(self):
-        self.type(f"mkdir /srv/shop /srv/copy; {SQLITE} /srv/shop/shop.db 'CREATE TABLE t(x)'")
-        self.reader.start("marmot -node-id 1 -db-path shop.db=/srv/shop/shop.db -bind-follow :8612")
-        follower = self.reader.follow("COPIES.md#start-a-follower")[-1]
+    def test_an_ordinary_user_follows_from_the_tarball_until_the_revocation(self):
+        shop = "/srv/shop/shop.db"
+        self.type(f"mkdir /srv/shop; {SQLITE} {shop} 'CREATE TABLE t AS SELECT 1 AS x'")
+        self.reader.start(f"marmot -node-id 1 -db-path srv-shop-shop.db={shop} -bind-follow :8612")
+        create, start = manual.steps("COPIES.md#start-a-follower")
+        create.run_with(self.reader.execute)
+
+        self.type("useradd -m -d /srv/ada ada && install -o ada -m 600 token /srv/ada")
+        self.type("install -D -s build/marmot marmot-1/bin/marmot")
+        self.type("tar czf /srv/ada/marmot-1-linux-amd64.tar.gz marmot-1")
+        as_ada = "setpriv", "--reuid=ada", "--regid=ada", "--init-groups", "env", "-C", "/srv/ada"
+        ada = manual.Reader([*self.reader.enter, *as_ada], env={"PATH": "/usr/bin:/bin"})
+        self.addCleanup(ada.close)
+        follower = start.run_with(ada.execute)[-1]
         follower.wait_for(r"\bfollowing db=")
+        self.assertEqual(ada.type("sqlite3 copy/shop.db 'SELECT x FROM t'"), "1\n")
         self.reader.follow("COPIES.md#revoke-a-token")
         follower.wait_for("has been revoked")
 
@@ -109,7 +126,7 @@ class Typed(MachineCase):
             self.type(f"sqlite3 /srv/data/{name} 'CREATE TABLE t(x)'")
         self.reader.start("marmot -node-id 1 -db-dir /srv/data -bind-follow :8612")
         self.reader.follow("COPIES.md#follow-a-directory")[-1].wait_for(r"\bfollowing databases=2")
-        copies = self.type("cd /srv/copies; find * -name '*.db' | sort")
+        copies = self.type("cd copies; find * -name '*.db' | sort")
         self.assertEqual(copies.split(), ["eu/acme.db", "prices.db"])
 
     def test_three_simulated_hosts(self):
@@ -155,6 +172,8 @@ class Typed(MachineCase):
         write = f"{SQLITE} {shop} '.timeout 20000'"
         self.type(f"{write} 'CREATE TABLE t AS SELECT zeroblob(1e6) AS a; UPDATE t SET a = 1'")
         self.assertComes("/srv/other.db", "SELECT page_count > 200 FROM pragma_page_count", ["1"])
+        self.follow("RESTORE.md#backups")
+        self.assertIn("SQLite format 3", self.type("zcat /var/backups/shop-*.gz | head -c 15"))
         self.follow("RESTORE.md#change-the-page-size")
         self.type(f"{write} 'INSERT INTO t VALUES(2)'")
         rows = "PRAGMA page_size; SELECT a FROM t"
@@ -306,7 +325,6 @@ class Typed(MachineCase):
         check("MANUAL-SETUP.md#connect-an-application")
         check("OPERATING.md#check-the-cluster")
         check("ACCESS.md#ports-and-firewalls")
-        self.follow("RESTORE.md#backups")
 
         self.start_host(5).wait_for(r"\bready node=")
         self.type("export MARMOT_PANE=localhost:30050")
