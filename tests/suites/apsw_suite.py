@@ -53,16 +53,16 @@ DIFFERENCES = [
         {"APSW.testConnectionVfsname": "in testConnectionVfsname\n +self.assertTrue"},
     ),
     Listed(
-        "PRELOAD.md",
-        "A VFS that wraps Marmot's",
+        "LIMITS.md",
+        "a VFS that wraps Marmot's",
         {
             f"APSW.test{name}": "CantOpenError.* in front of marmot"
             for name in ("Issue311", "Issue506", "VFS", "VFSFcntlPragma", "VFSWithWAL")
         },
     ),
     Listed(
-        "TRANSACTIONS.md",
-        "If a program with only the extension deletes a database, the node",
+        "LIMITS.md",
+        "If a program with only the extension deletes or renames a database, the node",
         {
             "APSW.testWikipedia": "table foo already exists",
             "Shell.testShell": "--wipe didn't wipe file",

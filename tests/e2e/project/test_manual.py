@@ -129,9 +129,6 @@ class Typed(MachineCase):
         copies = self.type("cd copies; find * -name '*.db' | sort")
         self.assertEqual(copies.split(), ["eu/acme.db", "prices.db"])
 
-    def test_three_simulated_hosts(self):
-        self.follow("TRY-IT.md#crash-a-host")
-
     def test_undoing_a_mistake_skips_no_row_silently(self):
         shop = "/srv/shop/shop.db"
 
@@ -457,7 +454,7 @@ class Complete(unittest.TestCase):
         pages = self.user_pages().items()
         words = {name: len(text.split()) for name, text in pages if name not in uncounted}
         self.assertLessEqual(words["README.md"], 900)
-        self.assertLessEqual(sum(words.values()), 42000, words)
+        self.assertLessEqual(sum(words.values()), 38000, words)
 
     def test_no_command_stands_outside_the_blocks(self):
         for name, text in self.user_pages().items():

@@ -280,7 +280,7 @@ static uint64_t wal_version(struct file *f)
 }
 
 /* Returns true if the action would now cause one of the losses that
- * LIMITS.md lists under "Lost commits or files". */
+ * LIMITS.md lists under "Hosts". */
 static bool is_documented_loss(const struct run *r, struct file *f)
 {
     const struct database *db = node_db(f->node, f->place);
