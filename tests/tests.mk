@@ -214,6 +214,13 @@ power: all $(POWER)
 	for test in $(POWER); do MARMOT_POWER_CUTS=$(CUTS) timeout 600 $$test || exit 1; done
 	scripts/run-tests power
 
+# Follows the README and the steps for followers on a Debian without a compiler.
+# Only the tests' namespaces need iproute2 and root.
+.PHONY: first-steps
+first-steps:
+	scripts/in-debian -stock $(or $(DEBIAN),12) sh -c '! command -v cc && scripts/demo && \
+	    sudo apt-get -qq install iproute2 && sudo scripts/run-tests e2e test_manual.FirstSteps'
+
 # Tests the package on separate hosts within this machine. HOSTS has the arguments
 # of run.py. The hosts run this machine's version of Debian, which needs root, or
 # the version in DEBIAN (12 or 13).

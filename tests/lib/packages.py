@@ -44,7 +44,7 @@ def pack(directory):
 
 
 class Installed:
-    """A mixin for Case. sources() returns the arguments of pip and of npm."""
+    """A mixin for Case. sources() returns a list of arguments for pip, and one for npm."""
 
     @classmethod
     def setUpClass(cls):
@@ -61,9 +61,9 @@ class Installed:
         wheel, npm_package = cls.sources()
         need(marmot.PYTHON, "-m", "venv", "--without-pip", "venv", **options)
         pip = marmot.PYTHON, "-m", "pip", "--python", "venv/bin/python"
-        need(*pip, "install", "--no-index", wheel, **options)
+        need(*pip, "install", "--no-index", *wheel, **options)
         (cls.top / "package.json").write_text("{}", "ascii")
-        need("npm", "install", "--no-audit", npm_package, **options)
+        need("npm", "install", "--no-audit", *npm_package, **options)
         cls.commands = cls.top / "venv/bin/marmot", cls.top / "node_modules/.bin/marmot"
 
     def execute(self, *command):

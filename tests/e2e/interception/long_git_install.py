@@ -19,6 +19,6 @@ class FromGit(packages.Installed, Case):
         )
         (commands,) = manual.blocks("console")["INSTALL.md#from-a-git-url"]
         return [
-            line.split()[-1].replace("/path/to/marmot", str(clone))
+            [word.replace("/path/to/marmot", str(clone)) for word in line.split()[2:]]
             for line in commands.splitlines()
         ]

@@ -7,4 +7,4 @@ from case import Case
 class FromFiles(packages.Installed, Case):
     @classmethod
     def sources(cls):
-        return packages.pack(cls.top)
+        return [[file] for file in packages.pack(cls.top)]

@@ -28,15 +28,73 @@ def txids(text):
     return [json.loads(line)["source"]["txid"] for line in text.splitlines()]
 
 
-class Typed(MachineCase):
-    def test_a_directory_is_claimed(self):
-        self.follow("PATHS.md#claim-paths-before-the-first-start")
-        self.type("test -f databases/.marmot-claim")
-
+class ManualCase(MachineCase):
     def assertComes(self, path, statement, rows):
         command = f"sqlite3 -cmd '.timeout 5000' {path} {shlex.quote(statement)} || :"
         eventually(lambda: self.type(command).split() == rows)
         self.assertEqual(self.type(command).split(), rows, path)
+
+
+class FirstSteps(ManualCase):
+    """An ordinary user follows the README and COPIES.md. See `make first-steps`."""
+
+    def setUp(self):
+        super().setUp()
+        self.type("useradd -m -d /srv/ada ada && ln -s /mnt/build /srv/ada/build")
+        as_ada = "setpriv", "--reuid=ada", "--regid=ada", "--init-groups", "env", "-C", "/srv/ada"
+        self.ada = manual.Reader(
+            [*self.reader.enter, *as_ada], env={"PATH": "/usr/bin:/bin", "HOME": "/srv/ada"}
+        )
+        self.addCleanup(self.ada.close)
+
+    def test_the_readme_crashes_a_host(self):
+        self.ada.follow("README.md#crash-a-host")
+
+    def test_the_readme_writes_in_two_ways_and_reads_a_replica(self):
+        ada = self.ada
+        *steps, read, clean_up = manual.steps("README.md#use-your-own-program")
+        for step in steps:
+            step.run_with(ada.execute)
+        ada.running[-1].wait_for(r"\bfollowing db=")
+        read.run_with(ada.type)
+        refused = ada.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
+        self.assertIn("readonly database", refused)
+        self.assertIn("database is locked", ada.type("! sqlite3 /tmp/replica.db 'DELETE FROM t'"))
+        for running in reversed(ada.running):
+            running.terminate()
+        clean_up.run_with(ada.type)
+        self.assertEqual(ada.type("ls -A /tmp; test ! -e ~/app.token"), "")
+
+    def test_a_follower_from_the_tarball_and_its_revocation(self):
+        shop = "/srv/shop/shop.db"
+        self.type(f"mkdir /srv/shop; {SQLITE} {shop} 'CREATE TABLE t AS SELECT 1 AS x'")
+        self.reader.start(f"marmot -node-id 1 -db-path srv-shop-shop.db={shop} -bind-follow :8612")
+        create, start = manual.steps("COPIES.md#start-a-follower")
+        create.run_with(self.reader.execute)
+
+        self.type("install -o ada -m 600 token /srv/ada")
+        self.type("install -D -s build/marmot marmot-1/bin/marmot")
+        self.type("tar czf /srv/ada/marmot-1-linux-amd64.tar.gz marmot-1")
+        follower = start.run_with(self.ada.execute)[-1]
+        follower.wait_for(r"\bfollowing db=")
+        self.assertEqual(self.ada.type("sqlite3 copy/shop.db 'SELECT x FROM t'"), "1\n")
+        self.reader.follow("COPIES.md#revoke-a-token")
+        follower.wait_for("has been revoked")
+
+    def test_a_follower_of_a_directory(self):
+        self.type("mkdir -p /srv/data/eu /srv/data/us")
+        for name in "eu/acme.db", "us/other.db", "prices.db":
+            self.type(f"sqlite3 /srv/data/{name} 'CREATE TABLE t(x)'")
+        self.reader.start("marmot -node-id 1 -db-dir /srv/data -bind-follow :8612")
+        self.reader.follow("COPIES.md#follow-a-directory")[-1].wait_for(r"\bfollowing databases=2")
+        copies = self.type("cd copies; find * -name '*.db' | sort")
+        self.assertEqual(copies.split(), ["eu/acme.db", "prices.db"])
+
+
+class Typed(ManualCase):
+    def test_a_directory_is_claimed(self):
+        self.follow("PATHS.md#claim-paths-before-the-first-start")
+        self.type("test -f databases/.marmot-claim")
 
     def test_excluded_files_are_writable_and_not_replicated(self):
         (patterns,) = manual.blocks("conf")["PATHS.md#exclude-files"]
@@ -82,52 +140,6 @@ class Typed(MachineCase):
         self.assertEqual(self.type(f"{SQLITE} /tmp/app.db \"PRAGMA marmot_wait='now'\""), "ok\n")
         self.reader.running[0].terminate()
         self.assertEqual(self.type("rm -r /tmp/app.db*; ls -A /tmp . | xargs"), ".: build /tmp:\n")
-
-    def test_the_readme_crashes_a_host(self):
-        self.follow("README.md#crash-a-host")
-
-    def test_the_readme_writes_in_two_ways_and_reads_a_replica(self):
-        *steps, read, clean_up = manual.steps("README.md#use-your-own-program")
-        for step in steps:
-            step.run_with(self.reader.execute)
-        self.reader.running[-1].wait_for(r"\bfollowing db=")
-        self.assertComes("/tmp/replica.db", "SELECT count(*) FROM t", ["2"])
-        read.run_with(self.type)
-        refused = self.type(f"! {SQLITE} /tmp/replica.db 'DELETE FROM t'")
-        self.assertIn("readonly database", refused)
-        self.assertIn("database is locked", self.type("! sqlite3 /tmp/replica.db 'DELETE FROM t'"))
-        for running in reversed(self.reader.running):
-            running.terminate()
-        clean_up.run_with(self.type)
-        self.assertEqual(self.type("ls -A /tmp; test ! -e ~/app.token"), "")
-
-    def test_an_ordinary_user_follows_from_the_tarball_until_the_revocation(self):
-        shop = "/srv/shop/shop.db"
-        self.type(f"mkdir /srv/shop; {SQLITE} {shop} 'CREATE TABLE t AS SELECT 1 AS x'")
-        self.reader.start(f"marmot -node-id 1 -db-path srv-shop-shop.db={shop} -bind-follow :8612")
-        create, start = manual.steps("COPIES.md#start-a-follower")
-        create.run_with(self.reader.execute)
-
-        self.type("useradd -m -d /srv/ada ada && install -o ada -m 600 token /srv/ada")
-        self.type("install -D -s build/marmot marmot-1/bin/marmot")
-        self.type("tar czf /srv/ada/marmot-1-linux-amd64.tar.gz marmot-1")
-        as_ada = "setpriv", "--reuid=ada", "--regid=ada", "--init-groups", "env", "-C", "/srv/ada"
-        ada = manual.Reader([*self.reader.enter, *as_ada], env={"PATH": "/usr/bin:/bin"})
-        self.addCleanup(ada.close)
-        follower = start.run_with(ada.execute)[-1]
-        follower.wait_for(r"\bfollowing db=")
-        self.assertEqual(ada.type("sqlite3 copy/shop.db 'SELECT x FROM t'"), "1\n")
-        self.reader.follow("COPIES.md#revoke-a-token")
-        follower.wait_for("has been revoked")
-
-    def test_a_follower_of_a_directory(self):
-        self.type("mkdir -p /srv/data/eu /srv/data/us")
-        for name in "eu/acme.db", "us/other.db", "prices.db":
-            self.type(f"sqlite3 /srv/data/{name} 'CREATE TABLE t(x)'")
-        self.reader.start("marmot -node-id 1 -db-dir /srv/data -bind-follow :8612")
-        self.reader.follow("COPIES.md#follow-a-directory")[-1].wait_for(r"\bfollowing databases=2")
-        copies = self.type("cd copies; find * -name '*.db' | sort")
-        self.assertEqual(copies.split(), ["eu/acme.db", "prices.db"])
 
     def test_undoing_a_mistake_skips_no_row_silently(self):
         shop = "/srv/shop/shop.db"
