@@ -41,6 +41,9 @@ struct node {
     struct follower_feed *feed;
     void (*send_to_source)(struct node *n, uint8_t kind,
                            const struct image_message *image);
+    /* A follower needs this call before a job gives a file that checksum. */
+    void (*before_write)(struct node *n, struct database *db,
+                         uint64_t checksum);
     struct uuid last_cluster;  /* This is the cluster's id without Raft. */
     struct group_state *group; /* [SHARDS_MAX], of which options->shards */
     struct list growths;       /* shards.c: decided, not begun yet */

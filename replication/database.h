@@ -233,6 +233,10 @@ struct db_following {
     uint64_t txid;     /* It had at least this transaction at the start. */
     uint64_t identity; /* See follower_identity(). It is 0 if unknown. */
     uint64_t kept_us;  /* Until then, the file awaits a successor. */
+    struct follower_step {
+        uint64_t from, to;
+    } step;             /* These are the checksums around its last write. */
+    unsigned step_line; /* It counts from 1 in the saved state, or is 0. */
 };
 
 /* Counters for status and metrics. No decision depends on them. */

@@ -195,6 +195,10 @@ void applier_append(struct node *n, struct database *db)
         copy_take_pending(db, &b->pending);
         count++;
     }
+    if (node_is_follower(n) && count > 0) {
+        n->before_write(
+            n, db, LIST_ENTRY(b->pending.prev, struct pending, link)->checksum);
+    }
     /* A few pages in the page cache take less than a change of threads. What
      * they change may have to come from the disk, though. A chain is bounded by
      * CHAIN_LENGTH_MAX. */

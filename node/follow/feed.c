@@ -86,6 +86,11 @@ static void send_to_source(struct node *n, uint8_t kind,
     }
 }
 
+static void before_write(struct node *n, struct database *db, uint64_t checksum)
+{
+    follower_state_step(&n->feed->saved, db, checksum);
+}
+
 void follower_options_init(struct options *o)
 {
     *o = (struct options){.node_id = OWN_ID,
@@ -103,6 +108,7 @@ void follower_feed_init(struct follower_feed *f, struct node *n,
     *f = (struct follower_feed){.node = n, .send = send, .data = data};
     n->feed = f;
     n->send_to_source = send_to_source;
+    n->before_write = before_write;
     n->members[0] = (struct groups_member){.id = OWN_ID, .replica = true};
     n->members[1] = (struct groups_member){.id = SOURCE_ID};
     n->n_members = 2;
@@ -215,6 +221,7 @@ void follower_feed_tick(struct follower_feed *f)
     if (f->saved.is_current && f->saved.has_changed) {
         follower_state_write(&f->saved, f->node, false);
     }
+    follower_state_sync(&f->saved, f->node);
 }
 
 /* ---- the feed ------------------------------------------------------------ */

@@ -3,7 +3,7 @@
  * (replication/copy/copy.h):
  *
  *   the file                             provenance
- *   is in the saved state                EARLIER, or PREDECESSOR if it never
+ *   has a proof in the saved state       EARLIER, or PREDECESSOR if it never
  *                                        held the database that it expects
  *   is not, but has been a copy here     DIVERGED
  *   is any other                         NONE, as on a member
@@ -94,6 +94,7 @@ static bool leaves_fetched_state(const struct database *db)
 static void judge(struct follower_feed *f, struct database *db)
 {
     struct db_following *j = &db->following;
+    bool is_explained = follower_state_explains(&f->saved, db);
 
     j->is_judged = true;
     j->checksum = db->checksum.sum;
@@ -102,7 +103,8 @@ static void judge(struct follower_feed *f, struct database *db)
     }
     identify(f, db);
     if (follower_state_has(&f->saved, j->checksum, &j->txid) ||
-        follower_state_has(&f->saved, j->identity, &j->txid) ||
+        (is_explained &&
+         follower_state_has(&f->saved, j->identity, &j->txid)) ||
         is_as_fetched(f, db)) {
         j->provenance = db->copy.record.member ? PROVENANCE_EARLIER
                                                : PROVENANCE_PREDECESSOR;

@@ -497,5 +497,8 @@ void image_load_install(struct node *n, struct database *db)
 
     i->discards = database_provenance(db) == PROVENANCE_PREDECESSOR &&
                   changed_paths(db) == PATHS_OURS;
+    if (node_is_follower(n)) {
+        n->before_write(n, db, db->fetch->version.checksum);
+    }
     job_start(n, db, &i->job, run_install, install_done);
 }

@@ -108,6 +108,7 @@ static void boot(struct sim *s, struct sim_follower *f)
     rv = process_init(host);
     assert(rv == 0);
     follower_feed_init(&f->feed, &host->node, link_send, f);
+    f->feed.saved.boot_ns = (int64_t)(f->power_cut_us + 1) * 1000;
     if (f->source != NULL) {
         source_open(f->source, host);
     }
@@ -168,6 +169,7 @@ static void crash(struct sim *s, struct sim_follower *f, bool power)
     }
     check_follower_files(f);
     if (power) {
+        f->power_cut_us = s->now_us;
         directory_power_cut(&f->host.data, false);
         directory_power_cut(&f->host.disk.files, false);
         check_follower_power_cut(f);

@@ -60,6 +60,7 @@ struct sim_follower {
     char database[DB_NAME_MAX + 1];
     uint64_t token_us; /* It has had this token since then. */
 
+    uint64_t power_cut_us; /* The host has booted just after this time. */
     bool is_dialing;
     struct connection *connection; /* It is NULL while the follower waits. */
     uint64_t heard_us;

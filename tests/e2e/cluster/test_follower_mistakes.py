@@ -200,6 +200,37 @@ class Files(MistakeCase):
             self.assertEqual([marmot.read_plain(p, COUNT) for p in saved], [[(1,)]] * count)
             self.assertIn("follower_saved", follower.log())
 
+    def test_writes_after_a_kill_are_saved(self):
+        cluster = self.sources()
+        follower = self.following(cluster)
+        writes = (
+            lambda: marmot.make_database(follower.path, INSERT, "wal"),
+            lambda: marmot.make_database(follower.path, INSERT, "delete"),
+            lambda: marmot.run(["sqlite3", follower.path, ".dbconfig no_ckpt_on_close on", INSERT]),
+        )
+        for count, write in enumerate(writes, 1):
+            self.writes(cluster.session(1), INSERT)
+            self.assertCurrent(follower)
+            follower.kill()
+            write()
+            self.assertCopies(follower.start().wait_following(), cluster[1])
+            saved = sorted(marmot.read_plain(p, COUNT)[0][0] for p in follower.saved())
+            self.assertEqual(saved, list(range(2, count + 2)))
+            self.assertIn("follower_saved", follower.log())
+
+    def test_a_query_after_a_kill_saves_nothing(self):
+        cluster = self.sources()
+        follower = self.following(cluster)
+        self.writes(cluster.session(1), INSERT)
+        self.assertCurrent(follower)
+        follower.kill()
+        marmot.run(["sqlite3", follower.path, "PRAGMA wal_checkpoint(TRUNCATE)"])
+        self.writes(cluster.session(1), INSERT)
+        cluster.stop()
+        cluster.start()  # The source no longer has the commits.
+        self.assertCopies(follower.start().wait_following(), cluster[1])
+        self.assertEqual(follower.saved(), [])
+
     def test_deleted_files_are_copied_again(self):
         cluster = self.sources()
         follower = self.following(cluster)

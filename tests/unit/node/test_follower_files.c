@@ -1,5 +1,6 @@
 /* A follower's marker, and the file `state` in its state directory. */
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -7,6 +8,7 @@
 #include "base/err.h"
 #include "node/follow/marker.h"
 #include "node/follow/saved_state.h"
+#include "replication/database.h"
 #include "tests/unit/folder.h"
 
 #define MARKER "marmot-follower-2\n"
@@ -217,6 +219,52 @@ static void a_corrupt_state_proves_nothing(void **state)
     }
 }
 
+static void set_time(const char *path, time_t seconds)
+{
+    const struct timespec times[] = {{.tv_sec = seconds}, {.tv_sec = seconds}};
+
+    assert_int_equal(utimensat(AT_FDCWD, path, times, 0), 0);
+}
+
+/* The last step was stored at second 1,000. */
+static bool is_explained(struct world *w, uint64_t checksum, time_t boot)
+{
+    char path[] = "copy";
+    struct database db = {.path = path, .checksum.sum = checksum};
+
+    put("state", "step 0000000000000001 0000000000000002\n");
+    set_time("state", 1000);
+    follower_state_close(&w->saved);
+    follower_state_read(&w->saved, w->directory);
+    w->saved.boot_ns = boot * 1'000'000'000;
+    return follower_state_explains(&w->saved, &db);
+}
+
+static void a_kill_leaves_only_the_two_checksums_of_a_step(void **state)
+{
+    put("copy", "pages");
+    set_time("copy", 1000);
+    assert_true(is_explained(*state, 1, 500));
+    assert_true(is_explained(*state, 2, 500));
+    assert_false(is_explained(*state, 3, 500));
+}
+
+static void a_power_cut_explains_only_writes_near_the_last_step(void **state)
+{
+    static const char *const parts[] = {"copy", "copy-wal"};
+
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        put(parts[i], "pages");
+        set_time(parts[i], 1100);
+        assert_false(is_explained(*state, 3, 2000));
+        set_time(parts[i], 1010);
+        assert_false(is_explained(*state, 3, 1005));
+        assert_true(is_explained(*state, 3, 2000));
+    }
+    put("copy-wal", ""); /* The start has created it. */
+    assert_true(is_explained(*state, 3, 2000));
+}
+
 static void an_identity_survives_a_write_but_no_replacement(void **state)
 {
     uint64_t first, later;
@@ -247,6 +295,8 @@ int main(void)
         TEST(a_deleted_marker_comes_back_with_its_lock),
         TEST(the_state_has_its_cluster_its_sources_and_its_proofs),
         TEST(a_corrupt_state_proves_nothing),
+        TEST(a_kill_leaves_only_the_two_checksums_of_a_step),
+        TEST(a_power_cut_explains_only_writes_near_the_last_step),
         TEST(an_identity_survives_a_write_but_no_replacement),
     };
 
