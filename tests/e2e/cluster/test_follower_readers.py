@@ -5,7 +5,7 @@ import unittest
 
 import marmot
 import users
-from follower_tenants import OWNER, SIDECARS, TenantCase, owners
+from follower_tenants import OWNER, SIDECARS, TenantCase, files_in, owners
 from followers import FollowerCase
 
 COUNT = "SELECT count(*) FROM rows"
@@ -211,4 +211,8 @@ class Modes(TenantCase):
             self.assertBecomes(lambda: read("us/a.db") + read("asia/b.db"), "eu/a.db\nasia/b.db\n")
             end()
             self.assertEqual(read("us/a.db") + read("asia/b.db"), "eu/a.db\nasia/b.db\n")
+            # As the last connection, this one deletes the -wal and the -shm.
+            marmot.run(["sqlite3", edge.path / "us/a.db", OWNER])
             self.assertCurrent(edge.start())
+        self.assertEqual(read("us/a.db"), "eu/a.db\n")
+        self.assertEqual(files_in(edge), ["asia/b.db", "us/a.db"])
