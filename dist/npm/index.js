@@ -53,11 +53,16 @@ function load(Database) {
 /** @type {typeof import('./types').connect} */
 function connect(path, Database, options) {
   load(Database);
+  const existed = fs.existsSync(path);
   const db = new Database(path, options ?? {});
   try {
     // SQLite ignores the pragma on a local database, and returns no row.
     const status = db.prepare('PRAGMA marmot_status');
     if (status.reader === false || !status.get()) {
+      // Both drivers create a missing file as they open it.
+      if (!existed && fs.statSync(path, { throwIfNoEntry: false })?.size === 0) {
+        fs.unlinkSync(fs.realpathSync(path));
+      }
       throw new Error(
         `cannot open ${path}: no Marmot node manages it. Check the path, and the ` +
           "node's -db-dir or -db-path",

@@ -31,7 +31,7 @@ export function load(Database: Driver): void;
 
 /**
  * Calls `load()`, and opens the replicated database at a plain path. Throws unless
- * a node manages the file. The driver may then have created an empty file.
+ * a node manages the file.
  *
  * @param options The driver's options. `timeout` defaults to 5,000 ms.
  */

@@ -162,13 +162,16 @@ class Installed:
         )
         with self.assertRaisesRegex(AssertionError, "a.db is not managed"):
             self.python("marmot_sqlite.connect(path)", "a.db")
+        (self.top / "empty.db").touch()
         for driver in NODE_DRIVERS:
             self.node(
                 driver, "marmot.load(Database); new Database(path).exec('DELETE FROM t')", "a.db"
             )
-            for path in "a.db", ":memory:", "":
+            for path in "a.db", "empty.db", "missing.db", ":memory:", "":
                 with self.assertRaisesRegex(AssertionError, "Error: .*no Marmot node manages it"):
                     self.node(driver, "marmot.connect(path, Database)", path)
+            self.assertFalse((self.top / "missing.db").exists())
+            self.assertTrue((self.top / "empty.db").exists())
 
     def test_connect_fails_without_the_library(self):
         path = self.rows_cluster(1)[1].path()
