@@ -31,7 +31,7 @@ static int secret_command(const struct call *c)
 
 const struct command commands[] = {
     {"dev", "[DATABASE|DIR] [-- PROGRAM [ARGUMENT]...]",
-     "run three hosts in this terminal, to try Marmot or an application",
+     "run three hosts in one terminal, to try Marmot or an application",
      "The hosts use temporary copies of DATABASE or of the databases in DIR, "
      "or an empty database. Each "
      "runs PROGRAM, with {db}, {dir} and {port} in the arguments replaced by "
@@ -192,8 +192,10 @@ const struct command commands[] = {
      "Run it on the host of any node. NAME defaults to the name of FILE. With "
      "-db-dir the command creates the database, with the node's owner and the "
      "directory's group. It refuses to replace a database that has tables. "
-     "FILE is not changed. It may be anything that marmot restore accepts. "
-     "With -all, the command imports a directory from marmot backup -all.",
+     "FILE is not changed. It is a database or an SQL dump, optionally "
+     "compressed with gzip; - is the standard input. To import from an "
+     "archive, first run marmot restore -o FILE URL/DB. With -all, the command "
+     "imports a directory from marmot backup -all.",
      .example = "/var/backups/blog.db blog", .run = import_command, .most = ANY,
      .traits = COMMAND_ASKS_NODE | COMMAND_WAITS},
     {"backup", "DB FILE | -all DIR",

@@ -18,8 +18,9 @@ static const struct task {
     const char *title, *commands;
 } tasks[] = {
     {"Set up", "dev init join connect"},
-    {"Check", "status verify drill"},
+    {"Check", "status verify drill doctor"},
     {"Run applications", "exec run switchover"},
+    {"Keep read-only copies", "follow-token follow"},
     {"Back up", "backup restore"},
     {"Maintain hosts", "token remove upgrade"},
 };
@@ -128,7 +129,7 @@ static void print_task(const struct task *task)
     snprintf(names, sizeof names, "%s", task->commands);
     printf("%s:\n", task->title);
     for (const char *name; (name = strsep(&rest, " ")) != NULL;) {
-        printf("  %-12s%s\n", name, command_find(name)->brief);
+        printf("  %-13s%s\n", name, command_find(name)->brief);
     }
 }
 

@@ -51,7 +51,11 @@ class Help(Case):
         listed = re.findall(r"(?m)^  (\S+)", tasks) + others.replace(",", " ").split()
         known = [command["name"] for command in json.loads(printed("help", "-json"))["commands"]]
         self.assertCountEqual([*listed, "scaler", "companion", "compose-unit"], known)
-        self.assertIn("\n  drill ", tasks)
+        for name in "drill", "doctor", "follow", "follow-token":
+            self.assertIn(f"\n  {name} ", tasks)
+
+    def test_import_names_the_route_from_an_archive(self):
+        self.assertIn("marmot restore -o FILE URL/DB", " ".join(printed("help", "import").split()))
 
     def test_help_node_lists_the_flags_of_a_node(self):
         flags = [flag["name"] for flag in json.loads(printed("help", "-json"))["flags"]]
