@@ -29,7 +29,7 @@ jobs:
     steps:
       - name: Install Git and Make
         run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The version counts the commits.
           fetch-depth: 0
@@ -59,7 +59,7 @@ jobs:
           for file in ../marmot_*.deb ../marmot-nats_*.deb; do
             mv "$file" "build/dist/$(basename "$file" .deb)_debian$DEBIAN.deb"
           done
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: part-${{ matrix.name }}
           path: build/dist/marmot*
@@ -71,15 +71,15 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: part-*
           merge-multiple: true
           path: build/dist
       - name: Write the checksums
         run: dist/checksums build/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/dist
