@@ -55,6 +55,20 @@ bool follower_record_is_alike(const struct follower_record *a,
            a->chmods == b->chmods;
 }
 
+bool follower_token_matches(const struct follower_token *token,
+                            const char *path)
+{
+    struct follower_names names = follower_names_of(token->names);
+
+    while (follower_names_next(&names)) {
+        if (follower_name_is_pattern(names.text) &&
+            directory_pattern_matches(names.text, path)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool follower_token_grants(const struct follower_token *token,
                            const struct follower_record *r)
 {

@@ -33,6 +33,9 @@ void follower_record_unpack(struct unpack *u, struct follower_record *r);
 bool follower_record_is_alike(const struct follower_record *a,
                               const struct follower_record *b);
 
+/* Returns true if a pattern of the token matches the relative path. */
+bool follower_token_matches(const struct follower_token *token,
+                            const char *path);
 /* Returns true if the token has the record's name and tenure, or a pattern that
  * matches its path. */
 bool follower_token_grants(const struct follower_token *token,

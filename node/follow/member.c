@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "base/log.h"
 #include "base/match.h"
 #include "base/out_of_memory.h"
 #include "base/path.h"
@@ -160,6 +161,26 @@ static bool describe(const struct node *n, const struct machine_db *db,
     return false;
 }
 
+/* A record cannot have such a path, so no follower would miss the database. */
+static void report_long_path(const struct node *n, const struct machine_db *db)
+{
+    const struct follower_tokens *tokens = live_tokens(n);
+    const char *path = db->local != NULL ? location_of(n, db->local) : NULL;
+
+    if (path == NULL || strlen(path) < CATALOG_PATH_BYTES) {
+        return;
+    }
+    for (unsigned i = 0; i < tokens->count; i++) {
+        if (follower_token_matches(&tokens->all[i], path)) {
+            log_warn("not_followed",
+                     "token=%s why=\"the followers get no copy, because the "
+                     "path is longer than %d bytes. Give the file a shorter "
+                     "one\" path=%s",
+                     tokens->all[i].label, CATALOG_PATH_BYTES - 1, path);
+        }
+    }
+}
+
 /* ---- marks --------------------------------------------------------------- */
 
 static struct tracked *mark(struct follower_member *m, const struct uuid *id)
@@ -231,6 +252,9 @@ static void resolve(struct follower_member *m, struct tracked *t)
     m->are_endings_stale = true;
     t->is_published = db != NULL && describe(m->node, db, &record);
     t->lacks_path = db != NULL && !find_path(m->node, db, record.path);
+    if (db != NULL) {
+        report_long_path(m->node, db);
+    }
     if (t->is_published) {
         t->since_txid = db->position.txid;
         item.kind = ITEM_RECORD;
@@ -341,6 +365,8 @@ static void take_tokens(struct follower_member *m)
             if (describe(n, db, &record) != (t != NULL && t->is_published) ||
                 (t == NULL && !find_path(n, db, record.path))) {
                 mark(m, &db->uuid);
+            } else {
+                report_long_path(n, db);
             }
         }
     }

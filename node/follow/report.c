@@ -14,6 +14,7 @@
 #include "node/follow/client.h"
 #include "node/follow/followers.h"
 #include "node/transfer/transfers.h"
+#include "vfs/file/folder_names.h"
 
 #define OF_FILES FOLLOWER_SOURCES_MAX
 #define COPYING_LOG_TICKS 10u
@@ -65,6 +66,15 @@ static const char *problem_of_token(const struct follower_client *c)
                  "token for the new name";
 }
 
+/* A source that cannot send the path sends the hashed name in its place. */
+static bool lacks_path(const struct follower_client *c, const char *name)
+{
+    const struct machine_db *m = catalog_lookup(c->feed.node, name);
+
+    return m != NULL && folder_names_is_hashed(name) &&
+           strcmp(m->path, name) == 0;
+}
+
 static const char *problem_of_copy(const struct follower_client *c,
                                    const struct follower_age *age)
 {
@@ -74,6 +84,10 @@ static const char *problem_of_copy(const struct follower_client *c,
     if (age->db != NULL && age->db->copy.state == DB_RESTORING) {
         return "a program has deleted or changed the file, so the follower "
                "restores it. Programs must only read it";
+    }
+    if (age->name != NULL && age->db == NULL && lacks_path(c, age->name)) {
+        return "its path is longer than 255 bytes, or the source has no file "
+               "for it. Check marmot list there, and rename the file";
     }
     if (age->name != NULL && follower_has_failed(age->db)) {
         return "the follower cannot use its file. The log has the reason";

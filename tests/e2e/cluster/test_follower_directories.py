@@ -131,6 +131,18 @@ class Names(TenantCase):
             end()
             self.assertHas(edge.start(), expected)
 
+    def test_a_path_that_is_too_long_is_reported(self):
+        longest, earlier, later = (f"eu/{'d' * 200}/{n}.db" for n in ("a" * 48, "b" * 49, "c" * 49))
+        self.start(names=[longest, earlier])
+        edge = self.follow_directory("eu/*")
+        self.hosts[1].wait_log(f"not_followed token=edge .*255 bytes.*path={earlier}")
+        self.create(later)
+        self.hosts[1].wait_log(f"not_followed token=edge .*path={later}")
+        self.assertHas(edge, same(longest))
+        everything = self.follow(self.token("all", names=["*"]), is_directory=True)
+        everything.wait_log("follower_failed")
+        self.assertReports(everything, "longer than 255 bytes")
+
     def test_a_token_takes_paths_and_patterns_together(self):
         self.start(names=["prices.db", "de/Köln.db", "de/other.db", "t1.db", "x/t2.db", "t33.db"])
         edge = self.follow_directory("prices.db", self.path("de/Köln.db"), "t?.db")
