@@ -71,6 +71,17 @@ class Dying(FailCase):
         eventually(is_taken)
         self.assertEqual(said[-1].status, 202, said[-1].body)
 
+    def move_all_shards(self, node):
+        def move():
+            others = [shard for shard, leader in pane.leaders(node).items()
+                      if leader != node.id]
+            for shard in others:
+                pane.command("move", str(shard), str(node.id), node=node)
+            return not others
+
+        pane.placed_leaders(node)
+        self.assertTrue(eventually(move), pane.leaders(node))
+
     def test_the_leader_dies_as_a_node_leaves(self):
         for point in "member.remove:1", "member.remove:2", "member.left:1", \
                 "member.left:3":
@@ -79,6 +90,9 @@ class Dying(FailCase):
                 leaving, old = cluster[3], list(cluster.nodes)
                 armed = [self.restart_with(node, f"{point}:kill")
                          for node in old]
+                if point == "member.left:3":
+                    # A leader passes this point once for each of its shards.
+                    self.move_all_shards(cluster[1])
                 for switch in armed:
                     switch.on()
                 self.ask_to_leave(cluster)
