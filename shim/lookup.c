@@ -93,12 +93,10 @@ void *lookup_next(const char *name)
 
 const void *lookup_base(const void *address)
 {
-    Dl_info there, here;
+    Dl_info info;
 
-    return dladdr(address, &there) != 0 &&
-                   dladdr((const void *)lookup_base, &here) != 0 &&
-                   there.dli_fbase != here.dli_fbase
-               ? there.dli_fbase
+    return !lookup_is_own(address) && dladdr(address, &info) != 0
+               ? info.dli_fbase
                : NULL;
 }
 
@@ -112,7 +110,7 @@ static void *find_in(const char *library, const char *name)
         found = lookup_in(handle, name);
         dlclose(handle);
     }
-    return found != NULL && lookup_base(found) != NULL ? found : NULL;
+    return lookup_is_own(found) ? NULL : found;
 }
 
 void *lookup_sqlite(const char *name, const void *caller)

@@ -2,6 +2,19 @@
 #ifndef SHIM_LOOKUP_H
 #define SHIM_LOOKUP_H
 
+#include <stdint.h>
+
+/* The linker defines the bounds of this library. */
+[[gnu::visibility("hidden")]] extern const char library_start[] __asm__(
+    "__ehdr_start");
+[[gnu::visibility("hidden")]] extern const char library_end[] __asm__("_end");
+
+static inline bool lookup_is_own(const void *address)
+{
+    return (uintptr_t)address >= (uintptr_t)library_start &&
+           (uintptr_t)address < (uintptr_t)library_end;
+}
+
 /* The function `name` of the SQLite that the code at `caller` (an address in
  * it) would have reached without us. NULL when there is none. */
 void *lookup_sqlite(const char *name, const void *caller);

@@ -88,6 +88,18 @@ static guest_replace_fn *load_library(const sqlite3_api_routines *api)
                      : NULL;
 }
 
+/* SQLite copies no files, so it need not pay for pending_size.h. A function
+ * that the program has chosen for it stays. */
+static void bypass_interposer(sqlite3_vfs *vfs, const char *name)
+{
+    void *next = lookup_next(name);
+
+    if (next != NULL && vfs->iVersion >= 3 &&
+        lookup_is_own((const void *)vfs->xGetSystemCall(vfs, name))) {
+        (void)vfs->xSetSystemCall(vfs, name, (sqlite3_syscall_ptr)next);
+    }
+}
+
 static enum no_vfs_reason install_vfs(struct builtin *b)
 {
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): the module is running. */
@@ -112,6 +124,9 @@ static enum no_vfs_reason install_vfs(struct builtin *b)
         return NO_VFS_NO_LIBRARY;
     }
     replace(b->vfs);
+    bypass_interposer(b->vfs, "stat");
+    bypass_interposer(b->vfs, "lstat");
+    (void)dlerror();
     b->open = b->vfs->xOpen;
     return NO_VFS_NONE;
 }

@@ -7,11 +7,6 @@
 #ifndef SHIM_SYSCALL_COVERED_H
 #define SHIM_SYSCALL_COVERED_H
 
-/* The linker defines the bounds of this library. */
-[[gnu::visibility("hidden")]] extern const char library_start[] __asm__(
-    "__ehdr_start");
-[[gnu::visibility("hidden")]] extern const char library_end[] __asm__("_end");
-
 /* Adds the module of `code` without exempting it, before the VFS is registered.
  * Returns false if memory is short. */
 bool covered_add_sqlite(const void *code);

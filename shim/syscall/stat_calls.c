@@ -33,9 +33,7 @@ static void *next(const char *name, void **cache)
 /* This library and an SQLite with our VFS copy no files. */
 static bool may_copy(const void *caller)
 {
-    return ((uintptr_t)caller < (uintptr_t)library_start ||
-            (uintptr_t)caller >= (uintptr_t)library_end) &&
-           !covered_is_exempt(caller);
+    return !lookup_is_own(caller) && !covered_is_exempt(caller);
 }
 
 static bool is_lstat(const char *symbol)

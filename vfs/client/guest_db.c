@@ -339,16 +339,13 @@ void guest_db_complete_header(const struct guest_db *db)
 bool guest_db_index_header(const struct guest_db *db,
                            uint8_t header[INDEX_HEADER_BYTES])
 {
-    const volatile uint32_t *from = shared_index(db);
-    uint32_t word;
+    const void *from = (const void *)shared_index(db);
 
     if (from == NULL) {
         return false;
     }
-    for (size_t i = 0; i < INDEX_HEADER_BYTES / 4; i++) {
-        word = from[i];
-        memcpy(header + 4 * i, &word, sizeof word);
-    }
+    __atomic_signal_fence(__ATOMIC_SEQ_CST); /* Other processes change it. */
+    memcpy(header, from, INDEX_HEADER_BYTES);
     return true;
 }
 

@@ -13,10 +13,7 @@ static pthread_once_t once = PTHREAD_ONCE_INIT;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct list clients;
 
-/* The process's pid, in a page that the kernel empties in every child, however
- * it was forked: a read of memory where getpid would be a system call, several
- * for each statement. NULL where the kernel has no such page. */
-static _Atomic pid_t *_Atomic own_pid;
+_Atomic pid_t *_Atomic guest_fork_own_pid;
 
 static void before_fork(void)
 {
@@ -52,7 +49,7 @@ static void map_own_pid(void)
         munmap(page, size);
         return;
     }
-    own_pid = page;
+    guest_fork_own_pid = page;
 }
 
 static void install(void)
@@ -62,17 +59,13 @@ static void install(void)
     pthread_atfork(before_fork, in_parent, in_child);
 }
 
-pid_t guest_fork_pid(void)
+pid_t guest_fork_find_pid(void)
 {
-    _Atomic pid_t *known = own_pid;
-    pid_t pid = known != NULL ? *known : 0;
+    pid_t pid = getpid();
 
-    if (pid == 0) {
-        pthread_once(&once, install);
-        pid = getpid();
-        if (own_pid != NULL) {
-            *own_pid = pid;
-        }
+    pthread_once(&once, install);
+    if (guest_fork_own_pid != NULL) {
+        *guest_fork_own_pid = pid;
     }
     return pid;
 }

@@ -7,12 +7,26 @@
 #define VFS_GUEST_FORK_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <sys/types.h>
 
 struct guest_client;
 
-/* getpid(), without a system call where the kernel allows it. */
-pid_t guest_fork_pid(void);
+/* The process's pid, in a page that the kernel empties in every child, however
+ * it was forked. NULL where the kernel has no such page. Use these two only
+ * through guest_fork_pid(). */
+[[gnu::visibility("hidden")]] extern _Atomic pid_t *_Atomic guest_fork_own_pid;
+pid_t guest_fork_find_pid(void);
+
+/* getpid(), without a system call where the kernel allows it. Each statement
+ * needs it several times. */
+static inline pid_t guest_fork_pid(void)
+{
+    _Atomic pid_t *known = guest_fork_own_pid;
+    pid_t pid = known != NULL ? *known : 0;
+
+    return pid != 0 ? pid : guest_fork_find_pid();
+}
 
 /* From now on c->fd is closed and set to -1 in every forked child. */
 void guest_fork_watch(struct guest_client *c);

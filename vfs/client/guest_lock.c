@@ -392,7 +392,8 @@ static void end_commit(struct guest_db *db)
     guest_checkpoint_after_commit(db);
 }
 
-int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
+[[gnu::noinline]] static int any_lock(struct guest_db *db, int slot, int count,
+                                      int flags)
 {
     int rc;
 
@@ -411,4 +412,25 @@ int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
         end_commit(db);
     }
     return rc;
+}
+
+/* Returns true if the connection has no view, write, checkpoint or reservation
+ * that a read mark's lock could begin or end. */
+static bool is_plain_reader(const struct guest_db *db)
+{
+    return db->pid == guest_fork_pid() && db->view.n_private == 0 &&
+           !db->writer && !db->checkpoint.active && !db->checkpoint.committed &&
+           guest_reserve_is_idle(&db->reserve);
+}
+
+/* A read returns from its system calls through every frame that is left here,
+ * and the processor mispredicts each such return. So both are tail calls. */
+int guest_shm_lock(struct guest_db *db, int slot, int count, int flags)
+{
+    if (slot >= READ0 && flags == (SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) &&
+        is_plain_reader(db)) {
+        note_lock(db, slot, count, flags);
+        return base_shm_lock(db, slot, count, flags);
+    }
+    return any_lock(db, slot, count, flags);
 }

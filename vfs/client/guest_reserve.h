@@ -10,6 +10,7 @@
 #ifndef VFS_CLIENT_GUEST_RESERVE_H
 #define VFS_CLIENT_GUEST_RESERVE_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 struct guest_db;
@@ -26,6 +27,12 @@ struct guest_reserve {
     /* This thread counts the connection as its holder of the lock; or NULL. */
     const void *thread;
 };
+
+/* Returns true if the end of a read changes nothing here. */
+static inline bool guest_reserve_is_idle(const struct guest_reserve *r)
+{
+    return r->statement == 0 && !r->held && r->thread == NULL;
+}
 
 /* Returns true if the read that is beginning would ask for a reservation. */
 bool guest_reserve_is_wanted(const struct guest_db *db);
