@@ -112,11 +112,6 @@ struct uuid groups_cluster(const struct groups *g)
     return g->identity.cluster;
 }
 
-uint64_t groups_serial_sync_us(const struct groups *g)
-{
-    return g->store == NULL ? 0 : store_serial_sync_us(g->store);
-}
-
 struct uuid groups_store(const struct groups *g)
 {
     return g->identity.store;

@@ -280,9 +280,6 @@ int groups_send_bulk(struct groups *g, uint64_t peer, uint8_t kind,
  * sent to it at once instead of with the next entries. */
 void groups_set_eager(struct groups *g, uint64_t peer, bool eager);
 
-/* See store_serial_sync_us(). */
-uint64_t groups_serial_sync_us(const struct groups *g);
-
 /* The cluster's id was decided (ENTRY_CLUSTER): persist it, use it in hellos.
  * ERR_MISMATCH when the store already has another. */
 int groups_set_cluster(struct groups *g, const struct uuid *cluster);

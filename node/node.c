@@ -30,7 +30,6 @@
 #include "node/core/catalog.h"
 #include "node/core/notify.h"
 #include "node/core/owner.h"
-#include "node/core/short_poll.h"
 #include "node/directory/folder.h"
 #include "node/events.h"
 #include "node/follow/followers.h"
@@ -184,7 +183,6 @@ static int find_members(struct node *n, char *why, size_t size)
 
 static void init_handles(struct node *n)
 {
-    short_poll_start(n, &n->watch->short_poll);
     wake_init(n, node_turn);
     loop_meter_start(&n->watch->loop_meter, n->loop);
     move_init(n);
@@ -202,7 +200,6 @@ static void close_handles(struct node *n)
     locator_close(n);
     wake_close(n);
     loop_meter_close(&n->watch->loop_meter);
-    uv_close((uv_handle_t *)&n->watch->short_poll, NULL);
     folder_close(n);
     file_watch_close(n);
     readers_stop(n);

@@ -291,19 +291,6 @@ static bool is_small(const struct store *s)
            (route == ROUTE_FILE || now >= s->concurrent_until_ms);
 }
 
-static void note_serial(struct store *s, uint64_t begun_us)
-{
-    bool follows = begun_us - s->here_us < SERIAL_GAP_US;
-
-    s->here_us = clock_us();
-    s->serial_us = follows ? s->here_us : 0;
-}
-
-uint64_t store_serial_sync_us(const struct store *s)
-{
-    return uv_now(s->options.loop) < s->concurrent_until_ms ? 0 : s->serial_us;
-}
-
 static void write_here(struct store *s)
 {
     uint64_t begun = clock_us();
@@ -319,7 +306,6 @@ static void write_here(struct store *s)
         not_written(s, rv);
         return;
     }
-    note_serial(s, begun);
     finish_batch(s, begun);
     if (may_use_file(s)) {
         plan_housekeeping(s, false);

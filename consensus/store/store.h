@@ -192,9 +192,6 @@ bool store_submit(struct store *s);
 bool store_is_syncing(const struct store *s, uint64_t us);
 /* Would it write and sync now, and return after that? */
 bool store_submits_here(const struct store *s);
-/* Returns when the loop's last own sync ended, if that closely followed another
- * one and writers are not concurrent. Otherwise returns 0. */
-uint64_t store_serial_sync_us(const struct store *s);
 
 /* Sequence number of the last write pushed, and of the last that is durable. */
 uint64_t store_pushed(const struct store *s);

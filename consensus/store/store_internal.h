@@ -8,8 +8,6 @@
 
 /* The loop writes a batch itself only if it has at most this many bytes. */
 #define SMALL_BYTES (128u << 10)
-/* Syncs are serial if each begins this soon after the previous one ended. */
-#define SERIAL_GAP_US 1000u
 
 enum store_work {
     WORK_APPEND, /* Writes `batch` to the ring. */
@@ -63,7 +61,6 @@ struct store {
     uint64_t batch_last;    /* sequence number of the last write in `batch` */
     uint64_t slow_until_ms; /* the thread writes until then */
     uint64_t concurrent_until_ms; /* Several writers are active until then. */
-    uint64_t here_us, serial_us;  /* See store_serial_sync_us(). */
     uint64_t bulk_until_ms;       /* More bulk data is likely until then. */
     uint64_t shrink_at_ms;        /* It is 0 unless store.db is oversize. */
     uint64_t full_until_ms;       /* nothing is written until then */

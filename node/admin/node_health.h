@@ -25,7 +25,6 @@ struct watch {
     uint64_t no_quorum_us[SHARDS_MAX];
     struct pane_source pane_source;
     struct loop_meter loop_meter;
-    uv_prepare_t short_poll;
     struct list verifies;
     struct recent recent;
     struct lock_log lock_log;

@@ -453,12 +453,6 @@ bool store_submits_here(const struct store *s)
     return false; /* all writes take their time */
 }
 
-uint64_t store_serial_sync_us(const struct store *s)
-{
-    (void)s;
-    return 0;
-}
-
 bool store_is_syncing(const struct store *st, uint64_t us)
 {
     return st->busy && st->node->sim->now_us - st->begun_us < us;
