@@ -100,13 +100,15 @@ static bool have_file(struct use *u, const struct seccomp_notif *call,
     return ours->fd >= 0;
 }
 
-/* A reader begins or ends a transaction: there are many of these calls. The
- * answer changes no file and takes no lock, so it is harmless if the thread has
- * exited or the descriptor has been reused. */
-static bool is_readers(const struct flock *l, enum region region)
+/* A reader begins or ends a connection or a transaction: there are many of
+ * these calls. The answer changes no file and takes no lock, so it is harmless
+ * if the thread has exited or the descriptor has been reused. */
+static bool is_readers(const struct use *u, const struct flock *l,
+                       enum region region)
 {
-    return region == REGION_SHM && l->l_type != F_WRLCK &&
-           syscall_db_is_read_lock(l);
+    return l->l_type != F_WRLCK &&
+           (region == REGION_SHM ? syscall_db_is_read_lock(l)
+                                 : syscall_db_lets_readers_open(u->door));
 }
 
 static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
@@ -115,7 +117,7 @@ static int lock_as_caller(const struct seccomp_notif *call, struct use *u,
     int number = (int)call->data.args[0], command = (int)call->data.args[1];
     int what;
 
-    if ((!is_readers(l, region) && !reply_is_awaited(call)) ||
+    if ((!is_readers(u, l, region) && !reply_is_awaited(call)) ||
         !caller_enter(&u->caller)) {
         return unserved_refuse(call, -EAGAIN);
     }
@@ -171,6 +173,9 @@ static int lock(const struct seccomp_notif *call, const struct flock *l,
             u->opening = l->l_type == F_RDLCK;
         }
         u->fillable = u->fillable && !syscall_db_is_file_lock(l);
+        if (is_readers(u, l, region)) {
+            return lock_as_caller(call, u, l, region);
+        }
         workers_may_wait();
         return have_file(u, call, &u->main, file)
                    ? lock_as_caller(call, u, l, region)
@@ -381,7 +386,11 @@ static void on_lock(const struct seccomp_notif *call, enum region region)
         ours = true;
     } else if (fd >= 0 && fd < NUMBERS_MAX && l.l_whence == SEEK_SET &&
                !(region == REGION_SHM && moves_read_mark(&l))) {
-        u = is_readers(&l, region) ? served_find_again(tid, fd) : NULL;
+        u = served_find_again(tid, fd);
+        if (u != NULL && !is_readers(u, &l, region)) {
+            served_done(u);
+            u = NULL;
+        }
         u = u != NULL ? u : served_find(tid, fd, &ours, &file);
     }
     if (u == NULL) {

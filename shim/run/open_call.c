@@ -146,7 +146,9 @@ struct open_request {
     struct caller caller;
     char base[PATH_MAX]; /* The database that the file belongs to. */
     enum region region;
-    bool hosted; /* This is the result of unlocked_is_hosted() for `base`. */
+    /* This is the result of unlocked_is_hosted() for `base`. It is false for a
+     * sidecar that is opened as SQLite does, where it decides nothing. */
+    bool hosted;
     pid_t tid;
 };
 
@@ -418,7 +420,9 @@ static int classify(struct open_request *r)
         guest_uri_report(r->name, program_of(r->tid), why);
         what = -EISDIR;
     } else if (belongs(r->name, r->base, &r->region, &found)) {
-        r->hosted = unlocked_is_hosted(r->base);
+        r->hosted =
+            (r->region == REGION_MAIN || !reads || (r->flags & O_TRUNC) != 0) &&
+            unlocked_is_hosted(r->base);
         what = reads || r->hosted ? SYSCALL_DONE : SYSCALL_PASS;
         /* After EACCES, SQLite opens the file read-only. */
         if (reads && r->region == REGION_MAIN &&
@@ -478,10 +482,10 @@ static bool is_unrelated(const struct open_request *r)
 
     return !ends_with(r->name, "-wal") && !ends_with(r->name, "-shm") &&
            !ends_with(r->name, "-journal") && !settings_may_refuse(r) &&
-           !guest_uri_is_unparsed(r->name) && caller_has_our_root(r->tid) &&
+           !guest_uri_is_unparsed(r->name) &&
            lstat(directory_socket(r->name, name), &st) != 0 &&
-           errno == ENOENT && has_no_symlink(r->name) &&
-           managed_is_unrelated(r->name);
+           errno == ENOENT && managed_is_unrelated(r->name) &&
+           caller_has_our_root(r->tid) && has_no_symlink(r->name);
 }
 
 /* The name or the caller is unknown. No database engine opens its files only

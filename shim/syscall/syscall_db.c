@@ -524,7 +524,14 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
             guest_create_from_upload(d->db);
             return leave(d, -EAGAIN);
         }
-        if (l->l_type != F_WRLCK || !syscall_db_managed(d, false)) {
+        if (!syscall_db_managed(d, false)) {
+            return SYSCALL_PASS;
+        }
+        if (syscall_db_is_first_lock(l) &&
+            d->db->read_setting.level == READ_LOCAL) {
+            atomic_store(&d->passes_readers, true);
+        }
+        if (l->l_type != F_WRLCK) {
             return SYSCALL_PASS;
         }
         guest_backfill_at_close(d->db); /* SQLite wants to checkpoint. */
@@ -548,6 +555,11 @@ static int lock_main(struct syscall_db *d, int fd, const struct flock *l)
     }
     atomic_store(&d->managed, d->db->managed);
     return leave(d, answer);
+}
+
+bool syscall_db_lets_readers_open(struct syscall_db *d)
+{
+    return atomic_load(&d->passes_readers);
 }
 
 int syscall_db_lock_main(struct syscall_db *d, int fd, const struct flock *l)

@@ -113,6 +113,10 @@ bool syscall_db_admits_connection(struct syscall_db *d);
 /* Returns true if a read lock may wait for the node, because of MARMOT_READ. */
 bool syscall_db_checks_reads(const struct syscall_db *d);
 
+/* Returns true if shared locks and unlocks of the database file pass without a
+ * wait and without its descriptor. That stays so for the life of `d`. */
+bool syscall_db_lets_readers_open(struct syscall_db *d);
+
 /* A lock on the database file, and on the -shm (F_SETLK). Return enum
  * syscall_answer or -errno. A lock that passed and was refused by the kernel
  * may be asked for once more if the database is managed now. */
