@@ -79,6 +79,7 @@ struct node {
     struct in_step *in_step;
     struct readers *readers;
     unsigned writing_back; /* so many of them (copy/writeback.c) */
+    unsigned early_syncs;  /* copy/large_commits.c has these in the pool. */
     struct folder *folder; /* directory/folder.c; NULL without -db-dir */
     bool db_dir_closed;    /* directory/folder.c could not open -db-dir yet. */
     struct unconnected *unconnected; /* directory/unconnected.c */

@@ -14,30 +14,38 @@
 #define LARGE_FRAMES 128u
 /* Writing out more would delay the next sync of the Raft log for too long. */
 #define EARLY_BYTES_MAX (8u << 20)
+/* A slow disk must not occupy the pool's threads with these syncs. */
+#define EARLY_SYNCS_MAX 2u
 /* A stream ends before an idle WAL is shortened (writeback.c). */
 #define STREAM_GAP_US 500000u
 
 struct write_out {
     uv_work_t work;
+    struct node *node;
     char path[PATH_MAX + sizeof SIDECAR_WAL];
 };
 
-/* The checkpoint's own sync reports any error. */
+/* Merely starting the writes would leave them in the disk's cache, for the next
+ * sync of the Raft log to flush. The checkpoint's own sync reports any error.
+ */
 static void run_write_out(uv_work_t *work)
 {
     const struct write_out *w = work->data;
     int fd = open(w->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
     if (fd >= 0) {
-        (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+        (void)fdatasync(fd);
         close(fd);
     }
 }
 
 static void write_out_done(uv_work_t *work, int status)
 {
+    struct write_out *w = work->data;
+
     (void)status;
-    free(work->data);
+    w->node->early_syncs--;
+    free(w);
 }
 
 static void write_out(struct node *n, const struct database *db)
@@ -45,6 +53,8 @@ static void write_out(struct node *n, const struct database *db)
     struct write_out *w = must_alloc(sizeof *w);
 
     w->work.data = w;
+    w->node = n;
+    n->early_syncs++;
     sidecar_path(w->path, sizeof w->path, db->path, SIDECAR_WAL);
     work_queue(n->loop, &w->work, run_write_out, write_out_done);
 }
@@ -65,7 +75,8 @@ void large_commits_step(struct node *n, struct database *db, uint32_t frames)
     if (added >= LARGE_FRAMES) {
         wal->large_us = db_now(db);
         wal->scale = recent ? scale_for(page_size) : 0;
-        if (added <= EARLY_BYTES_MAX / page_size) {
+        if (added <= EARLY_BYTES_MAX / page_size &&
+            n->early_syncs < EARLY_SYNCS_MAX) {
             write_out(n, db);
         }
     } else if (!recent) {

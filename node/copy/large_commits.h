@@ -1,8 +1,8 @@
 /* Checkpoints under a stream of *large* commits, which add hundreds of frames
  * each. Three rules apply:
  *
- * 1. Each commit is sent to the disk while its writer prepares the next one, so
- *    the checkpoint has little left to sync.
+ * 1. Each commit is synced while its writer prepares the next one, so the
+ *    checkpoint has little left to sync.
  * 2. The WAL grows up to four times as long. Such commits change the same index
  *    pages again and again, and a checkpoint writes each page once.
  * 3. A checkpoint has a single pass. The loop cannot append a large commit
