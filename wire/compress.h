@@ -13,9 +13,9 @@ static inline size_t compress_max(size_t len)
 }
 
 /* The values are lz4's accelerations. The XOR of two versions of a page has
- * little to find besides runs of zeros, so a coarser search takes half the time
- * and adds 2 to 4% to its size. */
-enum compress_speed { COMPRESS_PAGE = 1, COMPRESS_CHANGE = 4 };
+ * little to find besides runs of zeros, and after a split not even those. These
+ * values add 1 to 3% to a large commit, whose writer waits for the encoding. */
+enum compress_speed { COMPRESS_PAGE = 2, COMPRESS_CHANGE = 16 };
 
 /* Compress `len` bytes into `out`, which has room for compress_max(len).
  * Returns the compressed length, 0 when it would be larger than that. */
