@@ -38,10 +38,8 @@ char *guest_path_marker(const char *path)
     size_t size = strlen(path) + sizeof MARKER_SUFFIX;
     char *marker = malloc(size);
 
-    if (marker != NULL) {
-        snprintf(marker, size, "%s" MARKER_SUFFIX, path);
-    }
-    return marker;
+    return marker != NULL ? sidecar_path(marker, size, path, MARKER_SUFFIX)
+                          : NULL;
 }
 
 bool guest_path_managed(const char *marker)

@@ -448,8 +448,9 @@ static int file_shm_map(sqlite3_file *file, int region, int size, int extend,
         }
         f->db->index = rc == SQLITE_OK ? *out : NULL;
     }
+    /* Only a writer can need a view. */
     if (rc == SQLITE_OK && *out != NULL && f->kind == GUEST_MAIN &&
-        is_managed(f)) {
+        is_managed(f) && (f->db->open_flags & SQLITE_OPEN_READWRITE) != 0) {
         rc = guest_view_map(&f->db->view, (uint32_t)region, out);
     }
     return rc;

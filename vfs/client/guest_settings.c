@@ -120,7 +120,7 @@ const char *guest_settings_trace(void)
 /* A switch or a log level would otherwise become the name of a file. */
 static bool is_log_valid(const char *log)
 {
-    return strcmp(log, "stderr") == 0 ||
+    return log[0] == '\0' || strcmp(log, "stderr") == 0 ||
            (flags_switch(log) < 0 &&
             flags_choice("stderr|stdout|trace|debug|info|warn|warning|error",
                          log) < 0);
@@ -186,7 +186,9 @@ static int results_mode(void)
 {
     const char *text = setting(at_load.results, "MARMOT_RESULTS");
 
-    return flags_switch(text) == 0 ? 0 : flags_choice("|provisional", text);
+    return text[0] == '\0' || flags_switch(text) == 0
+               ? 0
+               : flags_choice("|provisional", text);
 }
 
 static int after_failure_mode(void)
@@ -199,11 +201,10 @@ static int after_failure_mode(void)
 static int begin_mode(void)
 {
     const char *text = setting(at_load.begin, "MARMOT_BEGIN");
-    int mode = flags_choice("off|reserve|immediate", text);
+    int mode = text[0] == '\0' ? BEGIN_RESERVE
+                               : flags_choice("off|reserve|immediate", text);
 
-    return text[0] == '\0' ? BEGIN_RESERVE
-           : mode >= 0     ? mode
-                           : flags_switch(text);
+    return mode >= 0 ? mode : flags_switch(text);
 }
 
 static int64_t lock_wait_ms(void)

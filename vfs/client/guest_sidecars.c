@@ -1,7 +1,6 @@
 #include "vfs/client/guest_sidecars.h"
 
 #include <limits.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -9,11 +8,14 @@
 
 static uint64_t inode_of(const char *marker, const char *suffix)
 {
-    int len = (int)(strlen(marker) - strlen(SIDECAR_SOCKET));
+    size_t len = strlen(marker) - strlen(SIDECAR_SOCKET);
     char path[PATH_MAX + 8];
     struct stat st;
 
-    snprintf(path, sizeof path, "%.*s%s", len, marker, suffix);
+    if (len + strlen(suffix) >= sizeof path) {
+        return 0;
+    }
+    memcpy(mempcpy(path, marker, len), suffix, strlen(suffix) + 1);
     return stat(path, &st) == 0 ? st.st_ino : 0;
 }
 
