@@ -42,7 +42,7 @@ struct syscall_db {
     uint64_t last_write;
     uint32_t lent; /* The session whose liveness descriptor the program has. */
     atomic_bool has_read; /* This process has taken SQLite's first lock. */
-    atomic_bool passes_readers; /* See syscall_db_lets_readers_open(). */
+    atomic_bool passes_readers;    /* See syscall_db_lets_readers_open(). */
     atomic_bool exclusive_refused; /* syscall_db_mode.c owns it. */
     struct guest_program served;   /* It is set only in a supervisor. */
     /* A supervisor sleeps for busy handlers (syscall_db_remote.c). */

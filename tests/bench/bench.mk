@@ -4,10 +4,12 @@ $(BUILD)/bench/relay: $(call obj,$(addprefix tests/bench/,applications/relay.c d
 	$(call step,LD)
 	$(CC) $(LDFLAGS) -o $@ $^
 
-$(BUILD)/bench/go/client: tests/bench/applications/client.go tests/drivers/programs/go/go.mod
+$(BUILD)/bench/go/client $(BUILD)/bench/go/mattn &: $(wildcard tests/bench/applications/*.go) \
+                                                    tests/drivers/programs/go/go.mod
 	$(call step,GO)
 	cp $^ $(@D)
 	CGO_ENABLED=0 "$$(scripts/get/go)" build -C $(@D) -mod=mod -buildvcs=false -o client
+	CGO_ENABLED=1 "$$(scripts/get/go)" build -C $(@D) -mod=mod -buildvcs=false -o mattn -tags mattn
 
 $(BUILD)/bench/wheels:
 	$(call step,GET)
@@ -52,7 +54,7 @@ bench-extension: all
 	    tests/bench/applications/extension.py
 
 # The earlier build gets the usual optimization, unlike those of scripts/build-release.
-BEFORE ?= 5b649a85
+BEFORE ?= 769583fb
 $(BUILD)/bench/before-$(BEFORE)/build/marmot:
 	$(call step,BUILD)
 	git archive $(BEFORE) | tar -x -C $(@D)/..

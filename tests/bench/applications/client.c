@@ -1,6 +1,8 @@
 /* The protocol is that of client.py, for one statement, one thread and no RATE.
  * With the last argument "request", each run of the statement has a connection
- * of its own. The client first loads the library that EXTENSION names. */
+ * of its own. The client first loads the library that EXTENSION names. It also
+ * reports all "runs" and their "seconds", since one run can outlast the time.
+ */
 #include <sqlite3.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -55,14 +57,15 @@ static void repeat(const char *path, const char *text, double seconds,
                    bool reopens)
 {
     sqlite3_stmt *statement = open_statement(path, text);
-    unsigned done = 0, failed = 0;
-    uint64_t end_us;
+    unsigned done = 0, failed = 0, runs = 0;
+    uint64_t start_us, end_us;
 
     puts("ready");
     fflush(stdout);
     (void)getchar();
-    end_us = clock_us() + (uint64_t)(seconds * 1e6);
-    while (clock_us() < end_us) {
+    start_us = clock_us();
+    end_us = start_us + (uint64_t)(seconds * 1e6);
+    for (; runs == 0 || clock_us() < end_us; runs++) {
         if (reopens) {
             close_statement(statement);
             statement = open_statement(path, text);
@@ -76,7 +79,10 @@ static void repeat(const char *path, const char *text, double seconds,
             done++;
         }
     }
-    printf("{\"done\": %u, \"failed\": %u, \"latencies\": []}\n", done, failed);
+    printf(
+        "{\"done\": %u, \"failed\": %u, \"latencies\": [], \"runs\": %u, "
+        "\"seconds\": %f}\n",
+        done, failed, runs, (double)(clock_us() - start_us) / 1e6);
     close_statement(statement);
 }
 

@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"sync"
 	"time"
-
-	_ "modernc.org/sqlite"
 )
 
 const readsPerSecond = 200
@@ -73,8 +71,7 @@ func serve(statement executor, rate float64, timed bool) {
 }
 
 func open() *sql.DB {
-	pragmas := "?_pragma=busy_timeout(5000)&_pragma=synchronous(" + os.Getenv("SYNCHRONOUS") + ")"
-	db := must(sql.Open("sqlite", "file:"+os.Args[1]+pragmas))
+	db := must(sql.Open(driver, "file:"+os.Args[1]+fmt.Sprintf(pragmas, os.Getenv("SYNCHRONOUS"))))
 	must(db.Exec("PRAGMA user_version"))
 	return db
 }

@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import pathlib
 import statistics
 
 from systems import Load, Marmot, Postgres, Sqlite, Variant, keep_open
@@ -130,6 +131,20 @@ def clients(stack, options):
         row(name, *rates, f"{per_trip:.1f}{failures(far)}")
 
 
+def mattn(stack, options):
+    systems = {
+        "PostgreSQL with the same promises": Postgres(stack, BANK, 2, same_promises=True),
+        "Marmot": Marmot(stack, BANK, 2),
+    }
+    if before := options.before and options.before.resolve():
+        nodes = Marmot(stack, BANK, 2, before)
+        systems["the earlier build"] = Variant(nodes, library=before / marmot.PRELOAD.name)
+    load = Load(INSERT, (1,), "mattn", threads=12)
+    postgres, *others = measure(list(systems.values()), load, options)
+    heading("round trip of 2 ms", *systems)
+    row("twelve goroutines with mattn", rate(postgres), *(rate(results, postgres) for results in others))
+
+
 def reads(stack, options):
     systems = [Sqlite(stack, BANK), Marmot(stack, BANK, 0)]
     heading("reader", "SQLite", "Marmot")
@@ -162,13 +177,14 @@ def tail(stack, options):
 
 
 def main():
-    tables = {f.__name__: f for f in (transactions, clients, reads, server, tail)}
+    tables = {f.__name__: f for f in (transactions, clients, mattn, reads, server, tail)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tables", nargs="*", help=", ".join(tables))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=2, help="of a round of writers")
     parser.add_argument("--megabytes", type=int, default=1000, help="for tail")
     parser.add_argument("--writes", type=int, default=120, help="per second, for server")
+    parser.add_argument("--before", type=pathlib.Path, help="the directory of an earlier build, for mattn")
     options = parser.parse_args()
     if not set(options.tables) <= set(tables):
         parser.error("the tables are " + ", ".join(tables))

@@ -38,6 +38,7 @@ class Load:
     synchronous: str = "FULL"
     one_write_connection: bool = False
     supervisor: pathlib.Path = marmot.MARMOT
+    library: pathlib.Path = marmot.PRELOAD
 
 
 @dataclasses.dataclass
@@ -76,11 +77,13 @@ def start_client(stack, load, path, seconds, replicated):
         "python": [marmot.PYTHON, HERE / "client.py"],
         "php": ["php", HERE / "client.php"],
         "c": [TOOLS / "client"],
+        "mattn": [TOOLS / "go/mattn"],
         "go": [load.supervisor, "run", "--"] * replicated + [TOOLS / "go/client"],
     }[load.language]
     command += [path, load.statements, load.threads, seconds, load.rate, load.argument]
     env = marmot.environment(
-        replicated and load.language != "go",
+        False,
+        LD_PRELOAD=load.library if replicated and load.language != "go" else None,
         PYTHONPATH=TOOLS / "wheels",
         MARMOT_RESULTS="provisional" if load.provisional else None,
         SYNCHRONOUS=load.synchronous,
@@ -129,7 +132,7 @@ class Sqlite:
 class Marmot:
     """Three nodes on disk, of which node 1 leads at the start."""
 
-    def __init__(self, stack, schema, round_trip_ms):
+    def __init__(self, stack, schema, round_trip_ms, build=marmot.BUILD):
         marmot.FAST_FOLDER = None
         self.cluster = use_guide_settings(marmot.Cluster(3, flags=["-shards", "1"]))
         stack.callback(self.cluster.close)
@@ -138,6 +141,7 @@ class Marmot:
         for node in self.cluster.nodes:
             port = delayed_port(stack, node.port, round_trip_ms)
             node.advertise = f"127.0.0.1:{port}"
+            node.program = build / "marmot"
             if node is not first:
                 shutil.copyfile(first.path(), node.path())
                 with open(node.path()) as copy:
