@@ -50,7 +50,7 @@ func executorOf(db *sql.DB, text string) executor {
 }
 
 func request(statement executor, arrival time.Time, timed bool) {
-	_, err := statement(rand.Intn(1<<30))
+	_, err := statement(rand.Intn(1 << 30))
 	mutex.Lock()
 	defer mutex.Unlock()
 	if err != nil {
