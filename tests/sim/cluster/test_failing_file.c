@@ -6,7 +6,8 @@
 #include "tests/sim/fs.h"
 
 #define KEEP_BYTES (16u << 10)
-#define STUCK_US (200 * SECOND)
+/* Both rounds of assert_left_behind() take about half of this. */
+#define STUCK_US (400 * SECOND)
 
 /* ---- a failed sync ------------------------------------------------------- */
 
