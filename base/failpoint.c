@@ -266,7 +266,8 @@ static bool act(const struct rule *r)
             pause();
         }
     case PAUSE:
-        kill(getpid(), SIGSTOP);
+        /* If another thread took the signal, this one would run on. */
+        (void)raise(SIGSTOP);
         return false;
     case DELAY:
         nanosleep(&t, NULL);
