@@ -5,6 +5,7 @@ import contextlib
 import pathlib
 import statistics
 
+import marmot
 from systems import Load, Marmot, Postgres, Sqlite, Variant, keep_open
 
 ROWS = {"account": 120_000, "teller": 120, "branch": 12}
