@@ -9,6 +9,7 @@
 #include "node/node.h"
 #include "replication/database.h"
 #include "replication/fsm/state_machine.h"
+#include "vfs/file/image/image.h"
 #include "vfs/file/restricted.h"
 
 #define RESEND_US 1000000u
@@ -25,11 +26,12 @@ static bool is_within(uint32_t inner, uint32_t outer)
 }
 
 /* In other states, the file may be foreign or about to be replaced. It is then
- * restricted too, but nothing is recorded or proposed. */
+ * restricted too, but nothing is recorded or proposed. The same holds for a
+ * placeholder, whose mode is the node's own choice. */
 static bool is_settled(const struct database *db)
 {
     return db->copy.state == DB_READY && db->copy.record.member &&
-           !db->files->has_moved;
+           !db->files->has_moved && !image_is_reserved(db->path);
 }
 
 /* If the write fails, a restart repeats the last step, which grants nothing. */

@@ -1,6 +1,7 @@
 """A chmod that restricts a database reaches all hosts, and one that widens it does not."""
 
 import os
+import time
 import unittest
 
 import marmot
@@ -55,6 +56,16 @@ class Chmod(PathsCase):
             os.chmod(node.path(), stricter)
             node.start()
             self.assertBecomes(lambda: list(map(mode, cluster.nodes)), [stricter] * 3)
+
+    def test_the_placeholder_of_a_replica_restricts_nothing(self):
+        cluster = self.cluster(2, replicas=1)
+        self.assertBecomes(lambda: os.path.exists(cluster[3].path()), True)
+        with marmot.Session(cluster[1].path(), busy_ms=20000) as session:
+            session.script("BEGIN IMMEDIATE; ROLLBACK")  # This enrolls the empty database.
+        cluster[3].wait_log(r"\bready db=main\b")
+        time.sleep(1)  # The node examines its files four times a second.
+        self.commit(cluster)
+        self.assertEqual(list(map(mode, cluster.nodes)), [0o644] * 3)
 
     def test_a_wider_mode_stays_on_its_host_until_the_next_restriction(self):
         cluster = self.cluster(3)
