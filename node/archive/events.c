@@ -172,7 +172,8 @@ void archiver_peer(struct node *n, uint64_t peer, bool up)
     if (p == NULL) {
         return;
     }
-    *p = (struct archive_peer){.id = up ? peer : 0};
+    *p = (struct archive_peer){.id = up ? peer : 0,
+                               .met_us = archiver_now_us(a)};
     others = ~(UINT64_C(1) << (p - a->peers));
     a->unseen_peers &= others;
     for_each_tracked (t, a) {

@@ -327,7 +327,9 @@ static void begin_survey(struct archiver *a)
     struct uuid cluster = groups_cluster(a->node->groups);
     bool is_first = k->standing == STANDING_UNKNOWN;
 
-    if (uuid_is_none(&cluster) || !db_group_all_read(a->node)) {
+    /* Only the peers can show that an empty directory is the wrong one. */
+    if (uuid_is_none(&cluster) || !db_group_all_read(a->node) ||
+        (is_first && peers_are_awaited(a))) {
         timing_wake_at(a, archiver_now_us(a) + RECHECK_US);
         return;
     }

@@ -77,6 +77,19 @@ bool peers_vouch_for(const struct archiver *a, const struct index_header *h)
     return false;
 }
 
+bool peers_are_awaited(const struct archiver *a)
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        const struct archive_peer *p = &a->peers[i];
+
+        if (p->id != 0 && !uses_archive(a, p) &&
+            archiver_now_us(a) < p->met_us + SECOND_US) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t peers_timeline(const struct archiver *a)
 {
     struct archive_place newest = {0};

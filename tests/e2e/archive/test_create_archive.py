@@ -4,6 +4,7 @@ import os
 import pathlib
 import shutil
 import unittest
+import unittest.mock
 
 from archive_recovery import VALUES, RecoveryCase
 from deployments import DeploymentCase
@@ -111,6 +112,9 @@ class EmptyLocations(RecoveryCase, DeploymentCase):
             start(node, self.folder)
         new, point = cluster[1], cluster[1].folder / "archive"
         self.write(cluster[2].wait_ready(), "a")
+        # Before the first record, no node could tell which directory is the archive.
+        with unittest.mock.patch.object(self, "url", self.folder / "archive"):
+            self.assertBecomes(self.text, "a")
         point.mkdir()
         start(new, new.folder)
         self.assert_warns(new.wait_ready(), "Mount the same directory")
