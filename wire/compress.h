@@ -13,8 +13,8 @@ static inline size_t compress_max(size_t len)
 }
 
 /* The values are lz4's accelerations. The XOR of two versions of a page has
- * little to find besides runs of zeros, and after a split not even those. These
- * values add 1 to 3% to a large commit, whose writer waits for the encoding. */
+ * few matches besides runs of zeros. A writer waits for the encoding, so these
+ * values trade 1 to 3% of a large commit's size for speed. */
 enum compress_speed { COMPRESS_PAGE = 2, COMPRESS_CHANGE = 16 };
 
 /* Compress `len` bytes into `out`, which has room for compress_max(len).

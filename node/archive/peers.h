@@ -15,7 +15,7 @@ struct tracked;
 struct archive_peer {
     uint64_t id;                /* 0 in an unused entry. */
     struct archive_place place; /* The record that the peer has announced. */
-    uint64_t met_us;            /* It has been connected since then. */
+    uint64_t met_us;            /* The time at which it connected. */
     uint64_t moved_us; /* When it last announced one that this node lacked. */
 };
 
@@ -26,8 +26,8 @@ bool peers_is_first(const struct archiver *a);
 bool peers_any_failing(const struct archiver *a);
 /* Returns true if a peer has announced that record as its own cluster's. */
 bool peers_vouch_for(const struct archiver *a, const struct index_header *h);
-/* Returns true while a newly connected peer may yet announce its place. One
- * without this archive never does. */
+/* Returns true if a peer has connected within the last second, and has not yet
+ * announced its place. A peer without this archive never announces one. */
 bool peers_are_awaited(const struct archiver *a);
 /* Returns the deepest timeline that a peer uses, or 0. */
 uint64_t peers_timeline(const struct archiver *a);

@@ -88,8 +88,9 @@ static guest_replace_fn *load_library(const sqlite3_api_routines *api)
                      : NULL;
 }
 
-/* SQLite copies no files, so it need not pay for pending_size.h. A function
- * that the program has chosen for it stays. */
+/* Lets SQLite call libc directly, because only tools that copy files need the
+ * sizes of pending_size.h. If the program has set its own function, it stays.
+ */
 static void bypass_interposer(sqlite3_vfs *vfs, const char *name)
 {
     void *next = lookup_next(name);

@@ -342,7 +342,8 @@ bool guest_db_index_header(const struct guest_db *db,
     if (from == NULL) {
         return false;
     }
-    __atomic_signal_fence(__ATOMIC_SEQ_CST); /* Other processes change it. */
+    /* Other processes change the header, so the compiler must read it again. */
+    __atomic_signal_fence(__ATOMIC_SEQ_CST);
     memcpy(header, from, INDEX_HEADER_BYTES);
     return true;
 }
