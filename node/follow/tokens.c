@@ -104,7 +104,7 @@ static int check_names(struct node *n, const struct pane_token_request *r,
         !features_enabled(n, FEATURE_TENURES)) {
         snprintf(
             why, size,
-            "%s version 1.3.1 on every member. Upgrade or start the "
+            "%s version 1.4.0 on every member. Upgrade or start the "
             "members that marmot status shows as older or down",
             r->by_name ? "-by-name needs" : "patterns and several names need");
         return ERR_MISMATCH;

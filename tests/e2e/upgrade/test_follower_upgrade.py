@@ -100,7 +100,7 @@ class FollowerUpgrade(TenantCase):
         ):
             done = pane.command("follow-token", *words, node=self.hosts[1])
             self.assertEqual(done.returncode, 1, done.stdout)
-            self.assertIn(f"{subject} version 1.3.1 on every member. Upgrade", done.stdout)
+            self.assertIn(f"{subject} version 1.4.0 on every member. Upgrade", done.stdout)
         self.command("drop", "-yes", "gone.db")
         self.token("mixed")
         self.assertEqual(self.states(), dict.fromkeys(["old", "gone", "mixed"], "unbound"))
