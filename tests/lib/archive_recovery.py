@@ -28,8 +28,9 @@ class RecoveryCase(SiteCase):
         def warnings():
             return " ".join(pane.status(node)["health"]["warnings"])
 
-        eventually(lambda: text in warnings())
-        self.assertIn(text, warnings())
+        # A warning can end at any time, so a second look could miss it.
+        if not eventually(lambda: text in warnings()):
+            self.assertIn(text, warnings())
 
     @contextlib.contextmanager
     def without(self, path):

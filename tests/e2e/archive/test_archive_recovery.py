@@ -441,7 +441,8 @@ class Times(RecoveryCase):
         self.assertIn("warning: the archive lacks the commits", said)
 
     def test_the_node_warns_if_the_rate_stretches_the_interval(self):
-        node = self.site(1, "-archive-rate", 1)[1]
+        # The warning applies from 4 to 12 seconds of delay. Then the archive is "far behind".
+        node = self.site(1, "-archive-rate", 1, "-archive-every", "2s")[1]
         marmot.make_database(str(self.folder / "seed.db"), "CREATE TABLE t(v)")
         for number in range(20):
             shutil.copy(self.folder / "seed.db", node.path(f"data/{number}"))
