@@ -63,7 +63,8 @@ class Installed:
         pip = marmot.PYTHON, "-m", "pip", "--python", "venv/bin/python"
         need(*pip, "install", "--no-index", *wheel, **options)
         (cls.top / "package.json").write_text("{}", "ascii")
-        need("npm", "install", "--no-audit", *npm_package, **options)
+        # This is the latest npm. The host tests use the older one that Node.js includes.
+        need(tools / "node_modules/.bin/npm", "install", "--no-audit", *npm_package, **options)
         cls.commands = cls.top / "venv/bin/marmot", cls.top / "node_modules/.bin/marmot"
 
     def execute(self, *command):
