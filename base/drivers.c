@@ -82,6 +82,14 @@ bool driver_handles_failed_rollback(const char *module)
     return false;
 }
 
+bool driver_abandons_statements(const void *code)
+{
+    Dl_info module;
+
+    return dladdr(code, &module) != 0 &&
+           strstr(module.dli_fname, "/@libsql") != NULL;
+}
+
 bool driver_may_be_python_without_autocommit(void)
 {
     const unsigned long *version = dlsym(RTLD_DEFAULT, "Py_Version");

@@ -55,6 +55,10 @@ static inline bool driver_needs_rollbacks(void)
  * it is SQLite alone, or a driver that is known to handle a failed ROLLBACK. */
 bool driver_handles_failed_rollback(const char *module);
 
+/* Returns true if `code` is in a driver that does not reset a statement after
+ * SQLITE_BUSY (shim/syscall/abandoned.h). */
+bool driver_abandons_statements(const void *code);
+
 /* Returns true if this process runs a Python that has `autocommit=False`. */
 bool driver_may_be_python_without_autocommit(void);
 

@@ -10,7 +10,9 @@
 #include <string.h>
 #include <sys/auxv.h>
 
+#include "base/drivers.h"
 #include "shim/lookup.h"
+#include "shim/syscall/abandoned.h"
 #include "shim/syscall/covered.h"
 #include "vfs/client/guest_report.h"
 #include "vfs/client/guest_settings.h"
@@ -114,6 +116,9 @@ static enum no_vfs_reason install_vfs(struct builtin *b)
     }
     /* This also proves that the table and the VFS belong together. */
     if (has_other_vfs(api, b->vfs)) {
+        if (driver_abandons_statements((const void *)b->own_open)) {
+            abandoned_watch(api);
+        }
         return NO_VFS_OTHER_VFS;
     }
     if (!covered_add_sqlite((const void *)b->own_open)) {

@@ -89,7 +89,7 @@ VARIANTS = (
                                           "rusqlite", "better-sqlite3", "sqlx 0.8", "sqlite-jdbc")),
     "TypeORM, no VFS",
     "Spring, no VFS",
-    # This is the safe setting of DRIVERS.md.
+    # The manual of 1.3.0 advised this.
     "@libsql/client, preload, evict",
     "@libsql/client, run, evict",
 )
@@ -104,8 +104,6 @@ UNSAFE = {
 UNRELIABLE = {
     f"{name}, {method}": ("returning",) for name in SQLX for method in ("preload", "run", "extension")
 }
-# These may go wrong once their busy timeout has expired, as they do on a plain file.
-BROKEN_BY_TIMEOUT = ("@libsql/client, preload", "@libsql/client, run")
 
 
 @dataclasses.dataclass

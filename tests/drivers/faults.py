@@ -83,12 +83,7 @@ class Trial:
         except (Violation, OSError, sqlite3.Error, subprocess.SubprocessError) as error:
             self.violations[fault] = error
             self.cells[fault] = getattr(error, "kind", "ERROR")
-            if self.setup.name in fault_setups.BROKEN_BY_TIMEOUT and self.has_timed_out():
-                self.excused.add(fault)
             self.app.stop()
-
-    def has_timed_out(self):
-        return any("database is locked" in request.text for request in self.app.requests[self.first :])
 
     def write_on(self, node_id, sql):
         done = marmot.cli(self.paths[node_id - 1], sql, timeout_ms=WRITE_TIMEOUT_MS, timeout=120)

@@ -27,7 +27,7 @@ HOLD_SECONDS = 1
 
 
 def check_libsql_after_busy(deployment, replicated):
-    """Shows the fault that the manual warns of, and that a timeout avoids it."""
+    """On a plain file, the driver commits nothing after SQLITE_BUSY. Marmot prevents that."""
     path, patient = deployment.paths[0], deployment.programs[0]
     hasty = deployment.start(path, NO_TIMEOUT="1")
     hasty.call("exec", "SELECT * FROM t")
@@ -40,8 +40,10 @@ def check_libsql_after_busy(deployment, replicated):
         holder.sql("ROLLBACK")
         assert patient.receive() == (True, "waited")
     deployment.acknowledged.add("waited")
-    hasty.call("exec", "INSERT INTO t(tag) VALUES('lost')")
-    assert "lost" not in tags_in(path), "the manual's warning is obsolete"
+    hasty.call("exec", "INSERT INTO t(tag) VALUES('after busy')")
+    if replicated:
+        deployment.acknowledged.add("after busy")
+    assert ("after busy" in tags_in(path)) == replicated
     deployment.programs.pop().close()
     deployment.write_everywhere()
 

@@ -1,6 +1,6 @@
 /* A program with a compiled-in SQLite, for test_builtin.py. Its arguments are a
  * database and a list of steps. An unknown step is SQL, whose rows or error it
- * prints. */
+ * prints. After "!", the SQL gets one step, and is never reset. */
 #include <fcntl.h>
 #include <pthread.h>
 #include <sqlite3.h>
@@ -28,6 +28,14 @@ static void run_sql(sqlite3 *connection, const char *sql)
     if (sqlite3_exec(connection, sql, print_row, NULL, NULL) != SQLITE_OK) {
         puts(sqlite3_errmsg(connection));
     }
+}
+
+static void step_once(const char *sql)
+{
+    sqlite3_stmt *statement;
+
+    sqlite3_prepare_v2(db, sql, -1, &statement, NULL);
+    puts(sqlite3_errstr(sqlite3_step(statement)));
 }
 
 static void *insert_row(void *arg)
@@ -113,6 +121,8 @@ static void run_step(const char *step)
         open_sidecar();
     } else if (strcmp(step, "wait") == 0) {
         getchar();
+    } else if (step[0] == '!') {
+        step_once(step + 1);
     } else if (step[0] == '/') {
         load_extension(step);
     } else {
@@ -127,5 +137,5 @@ int main(int count, char **words)
     for (int i = 2; i < count; i++) {
         run_step(words[i]);
     }
-    return sqlite3_close(db);
+    return sqlite3_close_v2(db);
 }

@@ -156,6 +156,24 @@ class Builtin(Case):
             self.nodes[1].start()
             self.assertPrints(program.communicate(timeout=marmot.DEADLINE)[0], "", 2)
 
+    def test_a_write_that_libsql_abandons_does_not_keep_later_ones_from_committing(self):
+        """The driver is recognized by its path. A trigger begins inside an active write."""
+        (self.folder / "@libsql").mkdir()
+        program = shutil.copy(self.folder / "program", self.folder / "@libsql")
+        writer = self.nodes.session(2)
+        self.writes(writer, "CREATE TRIGGER t AFTER INSERT ON rows BEGIN SELECT 1; END")
+        for rows, following in enumerate((INSERT, f"{COUNT}; {INSERT}", f"BEGIN; {INSERT}; COMMIT")):
+            self.writes(writer, "BEGIN IMMEDIATE")
+            steps = "lstat", "wrap", "open", f"!{INSERT}", "wait", WAIT, following
+            with marmot.spawn(
+                [program, self.path, *steps], text=True, env=marmot.environment(True),
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            ) as driver:
+                self.assertEqual(driver.stdout.readline(), "database is locked\n")
+                writer.sql("ROLLBACK")
+                output = driver.communicate("\n", timeout=marmot.DEADLINE)[0]
+            self.assertPrints(output, r"30000\n(\d\n)?", rows + 1)
+
     def test_without_a_busy_timeout_a_write_waits_once_per_outage_and_not_for_writers(self):
         session = session_with(self, "compiled-in", self.path, {"MARMOT_LOCK_WAIT": "2s"})
         self.writes(session, INSERT)
