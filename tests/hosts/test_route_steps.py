@@ -101,10 +101,12 @@ class Mistakes(route.Route):
         db1, _, db3 = self.three_hosts()
         make_service(db1, "app", "row")
         make_service(db1, "other", "row", user="www-data")
+        db1.type("cd /srv/app && mkdir tenants && chown --reference . tenants; cd")
         db1.write("/etc/systemd/system/dynamic.service", "[Service]\nDynamicUser=yes\nExecStart=true\n")
         for words, message in (
             ("ap /srv/app/app.db", "systemd cannot load ap.service"),
             ("app /srv/app/ap.db", "no SQLite database at /srv/app/ap.db"),
+            ("app /srv/app/tenants/", "If the directory is new, create its first database"),
             ("dynamic /srv/app/app.db", "set DynamicUser=no"),
             ("other /srv/other/other.db", "marmot init -name other -user www-data db1"),
         ):

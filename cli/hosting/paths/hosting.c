@@ -216,10 +216,12 @@ static bool check_import(const struct hosting *h, struct hosted_path *p,
            system_fail(
                "there is no SQLite database at %s, and none for it in the "
                "cluster. Connect the host that has the rows first. Check the "
-               "path, and end that of a directory with a slash. If the "
-               "database is new, create it as the application's user with: "
-               "sqlite3 FILE VACUUM",
-               p->path.path);
+               "path%s as the application's user with: sqlite3 FILE VACUUM",
+               p->path.path,
+               p->placement.is_directory
+                   ? ". If the directory is new, create its first database"
+                   : ", and end that of a directory with a slash. If the "
+                     "database is new, create it");
 }
 
 bool hosting_check_rows(struct hosting *h, const char *keep,
