@@ -76,6 +76,12 @@ const struct exemption_entry exemptions[EXEMPTIONS] = {
         {"tampered", 'C',
          "A program without Marmot changes a file. Its content is not compared "
          "until the repair, which must save what it replaces."},
+    [EXEMPT_RENAMED_LINK] =
+        {"renamed-link", 'C',
+         "A node crashes while a dropped file also has the name of its saved "
+         "copy, and a program without Marmot renames the file to another "
+         "database's path. The node keeps and reports the hard link, and does "
+         "not host that database."},
     [EXEMPT_FORGED_LEASE] =
         {"forged-lease", 'C',
          "The simulator forges leases. A writer can get the lock at an old "

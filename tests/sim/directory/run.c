@@ -6,11 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "node/catalog/db_group.h"
 #include "node/cluster/move.h"
 #include "node/core/catalog.h"
+#include "node/directory/folder_attach.h"
 #include "node/directory/location.h"
 #include "node/files/file_request.h"
 #include "replication/copy/plan.h"
@@ -439,6 +441,19 @@ static void write_after_missed_rename(struct run *r)
 
 /* ---- the end ------------------------------------------------------------- */
 
+static bool reports_hard_link(const struct sim_node *n, const char *path)
+{
+    const struct queued_name *skipped =
+        is_up(n) ? folder_queue_find(&n->node.folder->skipped,
+                                     strrchr(path, '/') + 1)
+                 : NULL;
+    struct stat st;
+
+    return skipped != NULL && skipped->note != NULL &&
+           strstr(skipped->note, "hard links") != NULL &&
+           stat(path, &st) == 0 && st.st_nlink > 1;
+}
+
 static bool matches_model(const struct run *r, struct sim_node *n,
                           unsigned name)
 {
@@ -453,7 +468,10 @@ static bool matches_model(const struct run *r, struct sim_node *n,
     }
     if (exempt(r->sim, EXEMPT_OTHER_FILE,
                n == r->victim && db != NULL &&
-                   db->copy.blocked == BLOCKED_DIFFERS)) {
+                   db->copy.blocked == BLOCKED_DIFFERS) ||
+        exempt(r->sim, EXEMPT_RENAMED_LINK,
+               n == r->victim && e->tainted && db == NULL &&
+                   reports_hard_link(n, path))) {
         return true;
     }
     return db != NULL && db->m != NULL && uuid_equal(&db->m->uuid, &e->db) &&
