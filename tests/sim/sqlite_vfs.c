@@ -25,6 +25,7 @@ struct handle {
     struct inode *inode;
     struct list link; /* It is in inode->handles. */
     bool of_program;
+    bool downgrades; /* xLock can lower the lock, as in db_handle.c. */
     int lock;
     struct inode *shm;
     struct list shm_link;       /* It is in shm->mappings. */
@@ -178,6 +179,7 @@ static int handle_lock(sqlite3_file *file, int lock)
     struct handle *h = handle_of(file);
 
     if (h->lock >= lock) {
+        h->lock = h->downgrades ? lock : h->lock;
         return SQLITE_OK;
     }
     worker_may_pause();
@@ -465,12 +467,24 @@ static int vfs_time(sqlite3_vfs *vfs, double *julian_day)
     return SQLITE_OK;
 }
 
+static int open_db_handle(sqlite3_vfs *vfs, const char *path,
+                          sqlite3_file *file, int flags, int *out_flags)
+{
+    int rc = vfs_open(vfs, path, file, flags, out_flags);
+
+    handle_of(file)->downgrades = true;
+    return rc;
+}
+
 /* Linked with --wrap. The node's own handles are those of this VFS too. */
 sqlite3_vfs *vfs_of_handles(void) __asm__("__wrap_db_handle_vfs");
 
 sqlite3_vfs *vfs_of_handles(void)
 {
-    return sqlite3_vfs_find("unix");
+    static sqlite3_vfs vfs = {.szOsFile = sizeof(struct handle),
+                              .xOpen = open_db_handle};
+
+    return &vfs;
 }
 
 void sqlite_vfs_register(void)

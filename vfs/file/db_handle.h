@@ -11,7 +11,8 @@
  *
  * The handle has xRead, xWrite, xTruncate, xSync, xFileSize, the methods for
  * shared memory, xLock for SQLITE_LOCK_SHARED and SQLITE_LOCK_EXCLUSIVE, and
- * xUnlock. Several threads may use it, but they share its locks. */
+ * xUnlock. Unlike SQLite's xLock, this one also turns an exclusive lock into a
+ * shared one. Several threads may use the handle, but they share its locks. */
 #ifndef VFS_DB_HANDLE_H
 #define VFS_DB_HANDLE_H
 
