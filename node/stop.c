@@ -16,6 +16,7 @@
 #include "node/copy/saved_hashes.h"
 #include "node/core/catalog.h"
 #include "node/files/file_request.h"
+#include "node/follow/followers.h"
 #include "node/node.h"
 #include "node/sessions/drain.h"
 #include "node/sessions/server.h"
@@ -74,6 +75,8 @@ static bool has_empty_wal(const struct database *db)
 /* The -wal and the -shm stay, because a reader may be unable to create them. */
 static void close_files(struct node *n)
 {
+    bool may_checkpoint = !follower_forbids_checkpoints(n);
+
     if (node_exit_status(n) == NODE_AGAIN) {
         lock_store_leave_systemd();
     }
@@ -82,14 +85,16 @@ static void close_files(struct node *n)
         image_fetch_cancel(db);
         image_end_reservation(db->path);
         restore_at_stop(db);
-        saved_hashes_prepare(db);
+        if (may_checkpoint) {
+            saved_hashes_prepare(db);
+        }
     }
     for_each_database (db, n) {
         saved_hashes_write(n, db);
         if (db->apply != NULL && applier_owns_path(db)) {
             apply_keep_locks(db->apply, node_exit_status(n) == 0);
         }
-        if (has_empty_wal(db)) {
+        if (!may_checkpoint || has_empty_wal(db)) {
             applier_release(db);
         } else {
             applier_close(db);

@@ -120,6 +120,11 @@ void follower_feed_init(struct follower_feed *f, struct node *n,
     n->last_cluster = f->saved.cluster;
 }
 
+bool follower_forbids_checkpoints(const struct node *n)
+{
+    return n->feed != NULL && !n->feed->saved.is_current;
+}
+
 void follower_feed_close(struct follower_feed *f)
 {
     if (f->saved.is_current) {

@@ -71,6 +71,13 @@ void followers_tokens_see(struct node *n,
                           void (*each)(void *arg, const struct pane_token *t),
                           void *arg);
 
+/* ---- feed.c ---- */
+
+/* Returns true if `n` is a follower that has not yet replaced the saved state
+ * of the previous process. That state may prove a file only by its time of
+ * modification, which even a checkpoint would change. */
+bool follower_forbids_checkpoints(const struct node *n);
+
 /* ---- placement.c ---- */
 
 /* Call this in each step of a database, before its copy is planned. */

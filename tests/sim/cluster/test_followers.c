@@ -68,6 +68,14 @@ static void a_program_opens_a_file_after_an_exclusive_install(void **state)
     assert_string_equal(run(494791770, MUTANT_NONE).why, "");
 }
 
+/* After a power cut, a follower is stopped when it has scanned only two of its
+ * three files. Neither of the two matches a step. */
+static void a_stop_during_the_first_scans_saves_no_copy(void **state)
+{
+    (void)state;
+    assert_string_equal(run(494791690, MUTANT_NONE).why, "");
+}
+
 static void a_source_that_answers_unconfirmed_is_detected(void **state)
 {
     uint64_t seed = 1;
@@ -146,6 +154,7 @@ int main(void)
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
         TEST(a_fetch_continues_through_a_new_list),
         TEST(a_program_opens_a_file_after_an_exclusive_install),
+        TEST(a_stop_during_the_first_scans_saves_no_copy),
         TEST(a_source_that_answers_unconfirmed_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_a_lagging_source_sets_a_follower_back),
