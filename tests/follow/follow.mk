@@ -35,4 +35,4 @@ bench-followers: all $(BUILD)/follow/crowd $(BUILD)/follow/1.3.0/marmot
 $(BUILD)/fuzz/fuzz_follower_message: follow/message.c follow/record.c \
     vfs/shared/directory_rules.c
 $(BUILD)/fuzz/fuzz_follower_token: follow/token_text.c
-$(BUILD)/fuzz/fuzz_follower_marker: node/follow/marker.c vfs/shared/marker.c
+$(BUILD)/fuzz/fuzz_follower_marker: node/follow/marker.c vfs/shared/marker.c vfs/file/folder_names.c
