@@ -1,6 +1,7 @@
 /* What a write costs in round trips, with three voters that are 20 ms apart
  * each way, and mistakes in the protocols that save them. The figures are
  * printed. */
+#include "node/core/catalog.h"
 #include "replication/database.h"
 #include "tests/sim/cluster/timing.h"
 #include "wire/raft_message.h"
@@ -62,6 +63,33 @@ static void single_writes_take_one_or_two_round_trips(void **state)
     assert_median(s, "at a follower, every 1.5 s", 1, 0, 1500 * MS, 2.4);
     assert_median(s, "on each node in turn, every 0.1 s", 0, 1, 100 * MS, 2.5);
     assert_median(s, "on each node in turn, every 1.5 s", 0, 1, 1500 * MS, 2.5);
+    sim_free(s);
+}
+
+static uint64_t applied_txid(struct sim *s, unsigned node)
+{
+    return catalog_find(&s->nodes[node].node, sim_places[0])->m->position.txid;
+}
+
+/* Raft probes such a follower, at most every 100 ms. The heartbeats of an idle
+ * shard are 300 ms apart, and the writes meet each part of that period. */
+static void an_entry_reaches_a_follower_that_was_cut_off_soon(void **state)
+{
+    struct sim *s = timing_start((struct sim_plan){.seed = 1, .voters = 3});
+
+    (void)state;
+    for (unsigned ms = 0; ms < 300; ms += 20) {
+        unsigned leader = timing_leader(s, timing_shard());
+        unsigned follower = (leader + 1) % 3;
+
+        timing_isolate(s, follower, true);
+        pass(s, 3 * SECOND);
+        timing_isolate(s, follower, false);
+        pass(s, 10 * SECOND + ms * MS);
+        (void)timing_write(s, leader);
+        pass(s, 130 * MS);
+        assert_int_equal(applied_txid(s, follower), applied_txid(s, leader));
+    }
     sim_free(s);
 }
 
@@ -361,6 +389,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(single_writes_take_one_or_two_round_trips),
+        cmocka_unit_test(an_entry_reaches_a_follower_that_was_cut_off_soon),
         cmocka_unit_test(a_write_after_another_follower_costs_one_recall),
         cmocka_unit_test(an_unused_lease_is_returned),
         cmocka_unit_test(the_last_writer_may_fall_silent),
