@@ -19,7 +19,8 @@
 #include "node/node.h"
 
 /* ---- files.c ---- */
-/* Finds the files of the previous run. */
+/* Finds the files of the previous run. A crash may have left a name unsynced,
+ * but store_start() syncs the directory before the node can report a file. */
 void large_start(struct node *n);
 /* Call this when no job can be running. */
 void large_close(struct node *n);

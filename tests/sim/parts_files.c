@@ -49,6 +49,7 @@ static unsigned node_bit(const struct parts_file *f)
 
 WRAP(int, parts_file_append, (struct parts_file *, struct piece, bool));
 WRAP(int, parts_file_finish, (struct parts_file * f));
+WRAP(void, large_start, (struct node * n));
 WRAP(bool, large_delete_file, (struct large_txn * t));
 WRAP(void, redundancy_forget,
      (struct node *, unsigned, struct machine_db *, uint64_t));
@@ -74,6 +75,25 @@ int sim_parts_file_finish(struct parts_file *f)
         watch(&f->id)->holders |= node_bit(f);
     }
     return rv;
+}
+
+/* A node can die in parts_file_finish() after the rename. Its next start then
+ * finds a complete file, which counts if all its bytes are synced. */
+void sim_large_start(struct node *n)
+{
+    const struct sim_node *host = sim_node_of(n);
+    const struct directory *d = &host->disk.files;
+
+    real_large_start(n);
+    for (unsigned i = 0; i < d->n_names; i++) {
+        struct parts_id id;
+        bool is_complete;
+
+        if (parts_file_parse_name(d->names[i].text, &id, &is_complete) &&
+            is_complete && d->names[i].inode->undo == NULL) {
+            watch(&id)->holders |= 1u << host->number;
+        }
+    }
 }
 
 bool sim_large_delete_file(struct large_txn *t)
