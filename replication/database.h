@@ -313,6 +313,7 @@ struct database {
     struct db_resumed resumed;
     /* The last singleton that wrote here was started with this database. */
     struct uuid instance_origin;
+    uint64_t files_held_us; /* A transaction last waited for a mirror then. */
     uint64_t next_session;
 
     bool wake_queued;

@@ -213,9 +213,9 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
     if (mirror != NULL && mirror_watch_is_idle(mirror)) {
         return let_pass(b, mirror, false);
     }
-    /* Unless it was in line behind a held transaction, the cluster has delayed
-     * this one, and the mirror has not had its time yet. */
-    if (now(n) >= MAX(p->since_us, b->held_us) + ROUND_TRIP_US) {
+    /* Unless it was in line behind a held transaction of the same database, the
+     * cluster has delayed this one, and the mirror has not had its time yet. */
+    if (now(n) >= MAX(p->since_us, db->files_held_us) + ROUND_TRIP_US) {
         b->outage_us = now(n);
     }
     *until_us = MAX(p->since_us, b->outage_us) + wait_us(b);
@@ -233,7 +233,7 @@ enum stamp_result files_barrier_await(void *data, struct database *db,
         return STAMP_DEPOSED;
     }
     if (waits) {
-        b->held_us = now(n);
+        db->files_held_us = now(n);
         hold(b, &db->m->uuid);
     }
     if (waits && now(n) <= p->since_us) {

@@ -39,7 +39,6 @@ struct files_barrier {
     uint64_t wait_us;
     uint64_t asked_us;  /* This is the last ticket. */
     uint64_t outage_us; /* A majority was last missing then. */
-    uint64_t held_us;   /* A transaction was last held then. */
     struct files_progress {
         uint64_t stored_us; /* The mirror has stored this ticket. */
         uint64_t behind_us; /* No commit has waited since then; or 0. */

@@ -53,6 +53,14 @@ static void a_waiting_writer_does_not_use_a_replaced_file(void **state)
     assert_string_equal(run(804809006, MUTANT_NONE).why, "");
 }
 
+/* A singleton's commit waits 2.5 s for a leader. When the leader appears, a
+ * commit in another shard is waiting for the mirror. */
+static void a_held_commit_does_not_hide_another_shards_outage(void **state)
+{
+    (void)state;
+    assert_string_equal(run(494791743, MUTANT_NONE).why, "");
+}
+
 /* The link falls out of the history just as a fetch begins. */
 static void a_fetch_continues_through_a_new_list(void **state)
 {
@@ -152,6 +160,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(followers_keep_their_promises_through_faults),
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
+        TEST(a_held_commit_does_not_hide_another_shards_outage),
         TEST(a_fetch_continues_through_a_new_list),
         TEST(a_program_opens_a_file_after_an_exclusive_install),
         TEST(a_stop_during_the_first_scans_saves_no_copy),
