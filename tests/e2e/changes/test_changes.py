@@ -57,7 +57,9 @@ class Changes(lines.LinesCase):
     def test_lines_make_the_same_database_whatever_happens(self):
         """Writers on all nodes, of which one after the other is killed, away or
         the leader."""
-        cluster = self.cluster(3, start=False, flags=("-max-log-entries", 32))
+        # The replay needs every event, and a minute of writes can exceed the default.
+        flags = "-max-log-entries", 32, "-changes-keep", "64GiB"
+        cluster = self.cluster(3, start=False, flags=flags)
         for node in cluster.nodes:
             self.start(node)
         # A write before the node has started is imported, and has no events.
