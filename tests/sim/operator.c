@@ -398,7 +398,8 @@ static void race(struct sim *s)
     e.base = e.action == CHANGE_ENROLL ? c->releases[catalog_bucket(e.name)]
                                        : c->decided;
     e.from = e.action == CHANGE_RENAME ? RENAME_STORES_NAME : 0;
-    e.to = db->group;
+    /* In shard 1, this makes a drop DROP_FOR_IMPORT. */
+    e.to = e.action == CHANGE_RECREATE ? 0 : db->group;
     snprintf(e.new_name, sizeof e.new_name, "%s-%u", sim_places[place],
              (unsigned)draw(s, 8));
     if (!c->active || db->limbo != NULL ||
