@@ -237,6 +237,7 @@ struct db_following {
         uint64_t from, to;
     } step;             /* These are the checksums around its last write. */
     unsigned step_line; /* It counts from 1 in the saved state, or is 0. */
+    uint64_t proof;     /* This process has last saved this proof, or 0. */
 };
 
 /* Counters for status and metrics. No decision depends on them. */

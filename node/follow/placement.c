@@ -59,11 +59,14 @@ void follower_distrust(struct follower_feed *f, struct database *db)
 
 /* ---- provenance ---------------------------------------------------------- */
 
-static void identify(struct follower_feed *f, struct database *db)
+/* After a failure, the identity stays unknown. */
+static void identify(struct database *db)
 {
+    uint64_t identity;
+
     if (db->following.identity == 0 &&
-        follower_identity(db->path, &db->following.identity) == 0) {
-        f->saved.has_changed = true;
+        follower_identity(db->path, &identity) == 0) {
+        db->following.identity = identity;
     }
 }
 
@@ -101,7 +104,7 @@ static void judge(struct follower_feed *f, struct database *db)
     if (!copy_has_content(&db->copy) || j->provenance == PROVENANCE_DIVERGED) {
         return;
     }
-    identify(f, db);
+    identify(db);
     if (follower_state_has(&f->saved, j->checksum, &j->txid) ||
         (is_explained &&
          follower_state_has(&f->saved, j->identity, &j->txid)) ||
@@ -146,14 +149,14 @@ static void update_provenance(struct follower_feed *f, struct database *db)
         judge_released(f, db);
     }
     if (db->copy.located && db->limbo == NULL) {
-        f->saved.has_changed |= db->following.provenance == PROVENANCE_DIVERGED;
         db->following.provenance = PROVENANCE_NONE;
     }
     if (db->copy.located) {
-        identify(f, db);
-        if (f->saved.has_changed && leaves_fetched_state(db)) {
-            follower_state_write(&f->saved, f->node, false);
-        }
+        identify(db);
+    }
+    follower_state_check_proof(&f->saved, db);
+    if (db->copy.located && f->saved.has_changed && leaves_fetched_state(db)) {
+        follower_state_write(&f->saved, f->node, false);
     }
 }
 

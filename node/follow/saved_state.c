@@ -212,7 +212,7 @@ void follower_state_close(struct follower_state_file *s)
 }
 
 /* A copy keeps its proof while it is scanned again, as after a rename. */
-static void print_proof(FILE *out, const struct database *db, bool has_stopped)
+static void print_proof(FILE *out, struct database *db, bool has_stopped)
 {
     bool reopens = db->copy.located && db->copy.state == DB_OPENING &&
                    db->following.provenance == PROVENANCE_NONE;
@@ -220,7 +220,8 @@ static void print_proof(FILE *out, const struct database *db, bool has_stopped)
     uint64_t proof =
         has_stopped && !db->copy.stale ? sum : db->following.identity;
 
-    if (proof != 0 && (reopens || follower_may_discard(db))) {
+    db->following.proof = reopens || follower_may_discard(db) ? proof : 0;
+    if (db->following.proof != 0) {
         fprintf(out, "copy %016" PRIx64 " %" PRIu64 "\n", proof,
                 db->copy.located &&
                         database_provenance(db) != PROVENANCE_PREDECESSOR
@@ -282,6 +283,15 @@ void follower_state_write(struct follower_state_file *s, const struct node *n,
     if (rv != 0) {
         report(s, n->options->raft_path, rv);
     }
+}
+
+void follower_state_check_proof(struct follower_state_file *s,
+                                const struct database *db)
+{
+    const struct db_following *f = &db->following;
+
+    s->has_changed |= f->identity != 0 && f->proof != f->identity &&
+                      !copy_is_busy(db) && follower_may_discard(db);
 }
 
 /* ---- steps --------------------------------------------------------------- */

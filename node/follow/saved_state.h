@@ -48,6 +48,11 @@ void follower_state_close(struct follower_state_file *s);
 /* The node's files must be closed if it `has_stopped`. */
 void follower_state_write(struct follower_state_file *s, const struct node *n,
                           bool has_stopped);
+/* Makes a write due if the file of `db` may be discarded, but the saved state
+ * lacks its proof. Call it in each step of a scanned database, because a write
+ * omits a file that is between two versions, as at the end of a patch. */
+void follower_state_check_proof(struct follower_state_file *s,
+                                const struct database *db);
 
 /* Call this before the file of `db` is written, with its next checksum. */
 void follower_state_step(struct follower_state_file *s, struct database *db,

@@ -9,11 +9,16 @@
 
 #include <string.h>
 
+#include "node/core/catalog.h"
+#include "node/transfer/image_fetch.h"
 #include "tests/sim/cluster/calm.h"
-#include "tests/sim/followers.h"
+#include "tests/sim/followers_internal.h"
 
 #define SEEDS 12
 #define MUTANT_SEEDS 100
+#define ABSENT_SOURCE (SIM_NODES_MAX - 1)
+#define WAIT_STEP_US 10u
+#define WAIT_STEPS_MAX (10 * SECOND / WAIT_STEP_US)
 
 static struct sim_report run(uint64_t seed, enum sim_mutant mutant)
 {
@@ -74,14 +79,6 @@ static void a_program_opens_a_file_after_an_exclusive_install(void **state)
 {
     (void)state;
     assert_string_equal(run(494791770, MUTANT_NONE).why, "");
-}
-
-/* After a power cut, a follower is stopped when it has scanned only two of its
- * three files. Neither of the two matches a step. */
-static void a_stop_during_the_first_scans_saves_no_copy(void **state)
-{
-    (void)state;
-    assert_string_equal(run(494791690, MUTANT_NONE).why, "");
 }
 
 static void a_source_that_answers_unconfirmed_is_detected(void **state)
@@ -153,6 +150,111 @@ static void without_confirmations_a_lagging_source_sets_a_follower_back(
     sim_free(s);
 }
 
+/* ---- the saved state ----------------------------------------------------- */
+
+/* FOLLOWER_ALONE has a current copy, and the sources have short histories. */
+static struct sim *followed_cluster(void)
+{
+    struct sim *s = create(3, 0);
+
+    s->plan.followers = true;
+    followers_world_new(s);
+    s->followers->history_bytes = 64 * 1024;
+    s->followers->commit_bytes_max = s->followers->history_bytes / 2;
+    followers_restart_at(&s->nodes[B]);
+    file_bring_new(file_of(s, A));
+    write_on(start(s), A, 1);
+    assert_converges(s);
+    followers_settle(s);
+    return s;
+}
+
+/* Returns the database of FOLLOWER_ALONE as soon as it meets the condition. */
+static struct database *await_copy(struct sim *s,
+                                   bool (*is_met)(const struct database *db))
+{
+    struct sim_node *host = &s->followers->all[FOLLOWER_ALONE].host;
+
+    for (uint64_t i = 0; i < WAIT_STEPS_MAX; i++) {
+        pass(s, WAIT_STEP_US);
+        if (!host->alive) {
+            continue;
+        }
+        for_each_database (db, &host->node) {
+            if (is_met(db)) {
+                return db;
+            }
+        }
+    }
+    fail();
+    return NULL;
+}
+
+/* Kills the follower, and keeps it from the sources until it can catch up only
+ * by a fetch. The oracle reports a violation if that fetch saves the file. */
+static void fall_behind(struct sim *s)
+{
+    struct sim_follower *f = &s->followers->all[FOLLOWER_ALONE];
+
+    followers_restart_at(&s->nodes[B]);
+    f->only = &s->followers->sources[ABSENT_SOURCE];
+    write_on(s, A, 200);
+    f->only = &s->followers->sources[B];
+}
+
+static bool is_open_but_unjudged(const struct database *db)
+{
+    return db->apply != NULL && !db->following.is_judged;
+}
+
+/* The power cut takes the last steps, so that only its time of modification
+ * proves the file. The follower reaches no source that could confirm it. */
+static void a_stop_during_the_first_scans_saves_no_copy(void **state)
+{
+    struct sim *s = followed_cluster();
+    struct sim_follower *f = &s->followers->all[FOLLOWER_ALONE];
+
+    (void)state;
+    f->feed.saved.sync_due_us = UINT64_MAX;
+    write_on(s, A, 3);
+    pass(s, 100 * MS);
+    followers_restart_at(&s->nodes[B]);
+    f->only = &s->followers->sources[ABSENT_SOURCE];
+    f->power_cut_us = s->now_us;
+    directory_power_cut(&f->host.disk.files, true);
+    await_copy(s, is_open_but_unjudged);
+    f->host.node.stopping = true;
+    node_wake(&f->host.node, NULL);
+    pass(s, SECOND);
+    fall_behind(s);
+    followers_settle(s);
+    finish(s, A);
+}
+
+/* The job has patched the file, but has not yet reported that to the loop. */
+static bool is_just_patched(const struct database *db)
+{
+    return copy_is_busy(db) && db->fetch != NULL && db->fetch->in_place &&
+           db->checksum.sum == db->fetch->version.checksum;
+}
+
+static void a_state_written_during_a_patch_regains_the_proof(void **state)
+{
+    struct sim *s = followed_cluster();
+    struct sim_follower *f = &s->followers->all[FOLLOWER_ALONE];
+
+    (void)state;
+    fall_behind(s);
+    assert_false(follower_may_discard(await_copy(s, is_just_patched)));
+    follower_state_write(&f->feed.saved, &f->host.node, false);
+    followers_settle(s);
+    write_on(s, A, 1);
+    pass(s, 100 * MS);
+    fall_behind(s);
+    followers_settle(s);
+    finish(s, A);
+}
+
 #define TEST(name) cmocka_unit_test(name)
 
 int main(void)
@@ -163,10 +265,11 @@ int main(void)
         TEST(a_held_commit_does_not_hide_another_shards_outage),
         TEST(a_fetch_continues_through_a_new_list),
         TEST(a_program_opens_a_file_after_an_exclusive_install),
-        TEST(a_stop_during_the_first_scans_saves_no_copy),
         TEST(a_source_that_answers_unconfirmed_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_a_lagging_source_sets_a_follower_back),
+        TEST(a_stop_during_the_first_scans_saves_no_copy),
+        TEST(a_state_written_during_a_patch_regains_the_proof),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
