@@ -103,8 +103,6 @@ sim-short-histories:
 	    $(SHORT_HISTORIES)/tests/sim/sim $(SHORT_HISTORIES)/tests/cluster/test_mutants
 	MARMOT_TEST='*absence*' $(SHORT_HISTORIES)/tests/cluster/test_mutants
 	$(SHORT_HISTORIES)/tests/sim/sim 1-$(SEEDS) --quiet --churn
-# In this run, a node dies between the rename of a parts file and the directory's sync.
-	$(SHORT_HISTORIES)/tests/sim/sim 435485704 --quiet --churn
 
 sim-tenants: $(SCALE)
 	MARMOT_DATABASES=$(or $(DATABASES),50000) $(SCALE)

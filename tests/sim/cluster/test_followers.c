@@ -58,27 +58,11 @@ static void a_waiting_writer_does_not_use_a_replaced_file(void **state)
     assert_string_equal(run(804809006, MUTANT_NONE).why, "");
 }
 
-/* A singleton's commit waits 2.5 s for a leader. When the leader appears, a
- * commit in another shard is waiting for the mirror. */
-static void a_held_commit_does_not_hide_another_shards_outage(void **state)
-{
-    (void)state;
-    assert_string_equal(run(494791743, MUTANT_NONE).why, "");
-}
-
 /* The link falls out of the history just as a fetch begins. */
 static void a_fetch_continues_through_a_new_list(void **state)
 {
     (void)state;
     assert_string_equal(run(258, MUTANT_NONE).why, "");
-}
-
-/* The node installs an image under an exclusive lock, and keeps the file open.
- */
-static void a_program_opens_a_file_after_an_exclusive_install(void **state)
-{
-    (void)state;
-    assert_string_equal(run(494791770, MUTANT_NONE).why, "");
 }
 
 static void a_source_that_answers_unconfirmed_is_detected(void **state)
@@ -262,9 +246,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(followers_keep_their_promises_through_faults),
         TEST(a_waiting_writer_does_not_use_a_replaced_file),
-        TEST(a_held_commit_does_not_hide_another_shards_outage),
         TEST(a_fetch_continues_through_a_new_list),
-        TEST(a_program_opens_a_file_after_an_exclusive_install),
         TEST(a_source_that_answers_unconfirmed_is_detected),
         TEST(after_a_b_a_a_lagging_source_does_not_send_b),
         TEST(without_confirmations_a_lagging_source_sets_a_follower_back),

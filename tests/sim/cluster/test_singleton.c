@@ -478,6 +478,27 @@ static void a_held_commit_outlasts_the_lease_of_its_write_lock(void **state)
     sim_free(s);
 }
 
+/* Another database's commit has waited 3 s for the leader of its shard. */
+static void a_held_commit_does_not_hide_another_shards_outage(void **state)
+{
+    struct sim *s = run_with_mirror(MUTANT_NONE);
+    struct sim_node *c = &s->nodes[C];
+    struct database *db = node_db(c, data);
+    struct proposal delayed;
+    uint64_t until_us = 0;
+
+    (void)state;
+    mirror_on_c(s)->delay_us[LANE_SMALL] = 1500 * MS;
+    begin_held_commit(s);
+    mirror_on_c(s)->closed[LANE_SMALL]++;
+    delayed = *db->proposal;
+    delayed.since_us -= 3 * SECOND;
+    (void)files_barrier_await(&c->node, node_db(c, (data + 1) % SIM_DBS),
+                              &delayed, &until_us);
+    assert_true(until_us > db->proposal->since_us + SECOND);
+    sim_free(s);
+}
+
 static void a_held_commit_does_not_survive_a_takeover(void **state)
 {
     struct sim *s = run_with_mirror(MUTANT_NONE);
@@ -575,6 +596,7 @@ int main(void)
         cmocka_unit_test(a_slow_lane_is_not_awaited_until_it_has_caught_up),
         cmocka_unit_test(a_commit_that_passes_a_log_is_counted_once),
         cmocka_unit_test(a_dead_mirror_delays_one_commit),
+        cmocka_unit_test(a_held_commit_does_not_hide_another_shards_outage),
         cmocka_unit_test(a_held_commit_outlasts_the_lease_of_its_write_lock),
         cmocka_unit_test(a_held_commit_does_not_survive_a_takeover),
         cmocka_unit_test(a_restarted_node_waits_for_files),
