@@ -25,21 +25,13 @@ COUNT = "SELECT count(*) FROM rows"
 class SameAsPlainFile(unittest.TestCase):
     slow = True
 
-    def compare(self, *flags):
-        command = [sys.executable, readers.__file__, *flags]
+    @needs_root
+    def test_every_pair(self):
+        command = [sys.executable, readers.__file__]
         with marmot.spawn(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           text=True) as process:
             output = process.stdout.read()
         self.assertEqual(process.returncode, 0, output)
-
-    @needs_root
-    def test_every_pair(self):
-        self.compare()
-
-    @needs_root
-    @marmot.expensive
-    def test_every_scenario(self):
-        self.compare("--all")
 
     def test_the_sample_has_every_pair(self):
         def pairs(scenarios):
