@@ -76,8 +76,9 @@ static bool allocate(struct apply *a, int64_t committed, int64_t end)
     return true;
 }
 
-/* An allocation changes the file's time, as a write does. If a program has
- * overwritten the file, the next checkpoint reports that. */
+/* An allocation changes the file's time, as a write does, so the hash file must
+ * allow it. If a program has overwritten the file, the next checkpoint reports
+ * that. */
 static int reserve(struct apply *a, int64_t size)
 {
     int64_t page_size = a->files.page_size;
@@ -95,6 +96,7 @@ static int reserve(struct apply *a, int64_t size)
         stamp_before_write(a, a->stamp.shape.size, NULL) != 0) {
         return 0;
     }
+    hash_file_before_write(a);
     fits = allocate(a, h.db_pages * page_size, size + RESERVE_AHEAD_BYTES) ||
            allocate(a, h.db_pages * page_size, size);
     (void)stamp_after_write(a);
