@@ -15,7 +15,7 @@
 int commands_attach(struct node *n, const char *name, const char *path,
                     char *why, size_t size)
 {
-    struct database *db = catalog_find(n, name);
+    struct database *db = catalog_find(n, name), *at_path = NULL;
     char real[PATH_MAX];
     int rv;
 
@@ -29,8 +29,19 @@ int commands_attach(struct node *n, const char *name, const char *path,
         snprintf(why, size, "%s: the path must be absolute", path);
         return -EINVAL;
     }
-    if (db != NULL && !copy_is_leaving(db) && attach_path(path, real) == 0 &&
-        strcmp(real, db->path) == 0) {
+    if (attach_path(path, real) == 0) {
+        at_path = catalog_find_path(n, real);
+    }
+    /* A detach is answered before it has ended. */
+    if ((db != NULL && copy_is_leaving(db)) ||
+        (at_path != NULL && copy_is_leaving(at_path))) {
+        snprintf(why, size,
+                 "cannot attach %s yet: the previous database of this name or "
+                 "path is still being detached. Try again",
+                 name);
+        return ERR_BUSY;
+    }
+    if (db != NULL && db == at_path) {
         return 0; /* It is already attached, for example by a flag. */
     }
     if (db != NULL) {

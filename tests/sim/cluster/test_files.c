@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/err.h"
 #include "base/sidecar.h"
 #include "node/catalog/commands.h"
 #include "node/copy/changed.h"
@@ -202,6 +203,27 @@ static void the_list_of_attached_databases_survives_a_full_disk(void **state)
     assert_null(node_db(n, 0));
     assert_int_equal(
         commands_attach(&n->node, "shops", "/1/shops", why, sizeof why), 0);
+    finish(s, B);
+}
+
+/* The command repeats a request that gets ERR_BUSY. */
+static void an_attach_waits_for_the_detach_of_its_name_or_path(void **state)
+{
+    struct sim *s = cluster(3, 2);
+    struct node *n = &s->nodes[B].node;
+    char why[TEXT_MAX];
+
+    (void)state;
+    assert_int_equal(commands_detach(n, "shops", why, sizeof why), 0);
+    assert_int_equal(commands_attach(n, "shops", "/1/other", why, sizeof why),
+                     ERR_BUSY);
+    assert_int_equal(commands_attach(n, "other", "/1/shops", why, sizeof why),
+                     ERR_BUSY);
+    node_turn_soon(&s->nodes[B]);
+    pass(s, 2 * SECOND);
+    assert_int_equal(commands_attach(n, "shops", "/1/shops", why, sizeof why),
+                     0);
+    node_turn_soon(&s->nodes[B]);
     finish(s, B);
 }
 
@@ -655,6 +677,7 @@ int main(void)
         cmocka_unit_test(a_session_loses_a_shm_that_the_node_replaces),
         cmocka_unit_test(a_truncated_copy_is_saved_and_fetched_at_a_start),
         cmocka_unit_test(the_list_of_attached_databases_survives_a_full_disk),
+        cmocka_unit_test(an_attach_waits_for_the_detach_of_its_name_or_path),
         cmocka_unit_test(a_link_from_an_interrupted_save_does_not_block_attach),
         cmocka_unit_test(a_verification_repairs_a_corrupt_page),
         cmocka_unit_test(health_clears_when_the_permissions_are_back),
