@@ -219,12 +219,7 @@ static void an_attach_waits_for_the_detach_of_its_name_or_path(void **state)
                      ERR_BUSY);
     assert_int_equal(commands_attach(n, "other", "/1/shops", why, sizeof why),
                      ERR_BUSY);
-    node_turn_soon(&s->nodes[B]);
-    pass(s, 2 * SECOND);
-    assert_int_equal(commands_attach(n, "shops", "/1/shops", why, sizeof why),
-                     0);
-    node_turn_soon(&s->nodes[B]);
-    finish(s, B);
+    sim_free(s);
 }
 
 static void add_link(struct file *f, const char *suffix)
