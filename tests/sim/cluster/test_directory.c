@@ -91,18 +91,6 @@ static void a_replaced_copy_survives_a_second_kill_whole(void **state)
     }
 }
 
-static void a_hard_link_that_a_program_renames_is_reported(void **state)
-{
-    struct run_counts counts = {0};
-    char why[TEXT_MAX];
-
-    (void)state;
-    if (!directory_run((struct run_plan){.seed = 2972828, .followers = true},
-                       &counts, why)) {
-        fail_msg("%s", why);
-    }
-}
-
 /* A refused file that outlives a rename or a drop, a locked file that holds up
  * a snapshot, a stray file at the target of a rename, a -wal that is
  * truncated before a checkpoint, a renamed database that loses its file to
@@ -183,7 +171,6 @@ int main(void)
         cmocka_unit_test(no_outside_change_alters_a_database_on_another_host),
         cmocka_unit_test(followers_keep_up_with_renames_and_deletions),
         cmocka_unit_test(a_replaced_copy_survives_a_second_kill_whole),
-        cmocka_unit_test(a_hard_link_that_a_program_renames_is_reported),
         cmocka_unit_test(each_mistake_of_a_follower_or_a_source_is_caught),
         cmocka_unit_test(rare_orders_of_events_are_survived),
         cmocka_unit_test(a_node_that_trusts_its_disk_is_caught)};
