@@ -14,8 +14,9 @@ static bool is_abandoned(const sqlite3_api_routines *api, sqlite3_stmt *s)
            api->data_count(s) == 0;
 }
 
-/* SQLite reports a profile whenever a step ends without a row. The text of a
- * statement that begins inside another is not the statement's own. */
+/* SQLITE_TRACE_PROFILE arrives whenever a step ends without a row. In
+ * SQLITE_TRACE_STMT, `detail` differs from the statement's SQL for a trigger or
+ * a nested statement, whose outer statement must not be reset. */
 static int on_event(unsigned event, void *arg, void *statement, void *detail)
 {
     const sqlite3_api_routines *api = arg;

@@ -2,8 +2,8 @@
  *
  * Such a statement stays active, so that the program can step it again. While
  * a statement that writes is active, SQLite commits no other statement of its
- * connection, but still reports their success. One program on a plain file
- * never gets SQLITE_BUSY. With Marmot, another host or an outage causes it.
+ * connection, but still reports their success. On a plain file, only another
+ * connection causes SQLITE_BUSY. With Marmot, another host or an outage can.
  *
  * Each connection therefore gets a trace callback. If a write has returned but
  * is still active, the callback resets it when the next statement begins. */

@@ -220,7 +220,7 @@ static bool check_import(const struct hosting *h, struct hosted_path *p,
                p->path.path,
                p->placement.is_directory
                    ? ". If the directory is new, create its first database"
-                   : ", and end that of a directory with a slash. If the "
+                   : ", and add a final slash if it is a directory. If the "
                      "database is new, create it");
 }
 

@@ -71,8 +71,8 @@ static uint64_t applied_txid(struct sim *s, unsigned node)
     return catalog_find(&s->nodes[node].node, sim_places[0])->m->position.txid;
 }
 
-/* Raft probes such a follower, at most every 100 ms. The heartbeats of an idle
- * shard are 300 ms apart, and the writes meet each part of that period. */
+/* After an outage, Raft sends to a follower at most every 100 ms. An idle shard
+ * ticks only every 300 ms, so the test writes at each offset in that period. */
 static void an_entry_reaches_a_follower_that_was_cut_off_soon(void **state)
 {
     struct sim *s = timing_start((struct sim_plan){.seed = 1, .voters = 3});
