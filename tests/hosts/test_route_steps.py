@@ -101,7 +101,7 @@ class Mistakes(route.Route):
         db1, _, db3 = self.three_hosts()
         make_service(db1, "app", "row")
         make_service(db1, "other", "row", user="www-data")
-        db1.type("cd /srv/app && mkdir tenants && chown --reference . tenants; cd")
+        db1.type("install -d -o shop /srv/app/tenants")
         db1.write("/etc/systemd/system/dynamic.service", "[Service]\nDynamicUser=yes\nExecStart=true\n")
         for words, message in (
             ("ap /srv/app/app.db", "systemd cannot load ap.service"),
